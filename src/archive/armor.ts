@@ -11,7 +11,7 @@ export const isArmored = (start: Uint8Array): boolean =>
 
 /** Streams the encrypted bytes. Corruption is detected later, when `age` authenticates them. */
 export async function* withoutArmor(body: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Uint8Array> {
-  const utf8 = new Utf8();
+  const utf8 = new Utf8(() => new Damaged(`${name} is damaged: its ASCII armor is not valid UTF-16`));
   let text = '';
   let hasBegun = false;
   for await (const piece of body) {

@@ -4,6 +4,10 @@ import { Writable } from 'node:stream';
 import { decodeText, isMisdecoded } from '../base/secret-text.js';
 import { CliError, printNotice } from '../terminal/report.js';
 
+/** Far more than any password has. Input without an end must not fill the memory. */
+const maxPasswordChars = 16_384;
+
+const tooLong = () => new CliError('the password is longer than 16,384 characters; choose a shorter one', 2);
 const noPassword = () => new CliError('there is no password: type one, or send it as a line of standard input', 2);
 
 /**
@@ -14,10 +18,12 @@ export async function readPasswords(): Promise<readonly string[]> {
   let bytes = Buffer.alloc(0);
   for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
     bytes = Buffer.concat([bytes, chunk]);
-    if (/[\n\0]/.test(decodeText(bytes, true))) break;
+    const text = decodeText(bytes, true);
+    if (/[\n\0]/.test(text) || text.length > maxPasswordChars) break;
   }
   if (bytes.length === 0) throw noPassword();
   const line = decodeText(bytes).split('\n')[0]!;
+  if (line.length > maxPasswordChars) throw tooLong();
   if (isMisdecoded(line)) throw new CliError('the password is not text in UTF-8 or UTF-16; save the file as UTF-8', 2);
   // For example, `echo secret > file` in cmd.exe adds a trailing space.
   if (line !== line.trim()) printNotice('the password begins or ends with white space, which is part of it');
@@ -48,7 +54,14 @@ export function askSecrets(questions: readonly string[]): Promise<readonly strin
       resolve(answers);
       lines.close();
     });
+    const checkLength = (): void => {
+      if (lines.line.length <= maxPasswordChars) return;
+      reject(tooLong());
+      lines.close();
+    };
+    process.stdin.on('keypress', checkLength);
     lines.once('close', () => {
+      process.stdin.off('keypress', checkLength);
       say('\n');
       reject(noPassword());
     });

@@ -57,14 +57,17 @@ export const reasonOf = (failures: readonly Failure[]): string =>
  * Escapes terminal control characters and bidirectional controls. The escapes are valid in JSON, which needs them too:
  * `JSON.stringify` leaves DEL, C1 and bidirectional controls unescaped.
  */
-export const printable = (text: string): string =>
-  text.replace(
-    /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu,
-    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
+export const printable = (text: string): string => text.replace(/[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, escaped);
+
+/** Like `printable`, for errors: it also escapes what looks like a space or like nothing, which may be their cause. */
+export const visible = (text: string): string =>
+  printable(text).replace(/[^\S ]|\p{Default_Ignorable_Code_Point}/gu, escaped);
+
+const escaped = (char: string): string =>
+  char.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 /** Collapses a text to one line, so that it cannot forge log lines, and applies `withInvocation`. */
-const oneLine = (text: string): string => printable(withInvocation(text.replace(/(?<!\s)\s*\n\s*/g, ' ').trim()));
+const oneLine = (text: string): string => visible(withInvocation(text.replace(/(?<!\s)\s*\n\s*/g, ' ').trim()));
 
 /** Begins each line that is meant for the user, in contrast to the log. */
 const userPrefix = 'distributed: ';

@@ -6,24 +6,33 @@ import { detectUtf16 } from '../base/secret-text.js';
 export class Utf8 {
   #first: Buffer | undefined = Buffer.alloc(0);
   #decoder: TextDecoder | undefined;
+  readonly #errorOf: (problem: string) => Error;
+
+  /** `errorOf` makes the error that invalid UTF-16 causes. */
+  constructor(errorOf: (problem: string) => Error) {
+    this.#errorOf = errorOf;
+  }
 
   push(chunk: Buffer): Buffer {
-    if (this.#first === undefined) return this.#decode(chunk);
+    if (this.#first === undefined) return this.#decode(chunk, true);
     const start = Buffer.concat([this.#first, chunk]);
-    this.#first = start;
-    return start.length < 2 ? Buffer.alloc(0) : this.end();
-  }
-
-  /** Returns the bytes that `push` held back because it had fewer than two. */
-  end(): Buffer {
-    const start = this.#first ?? Buffer.alloc(0);
-    this.#first = undefined;
+    this.#first = start.length < 2 ? start : undefined;
+    if (this.#first) return Buffer.alloc(0);
     const encoding = detectUtf16(start);
-    this.#decoder = encoding && new TextDecoder(encoding);
-    return this.#decode(start);
+    this.#decoder = encoding && new TextDecoder(encoding, { fatal: true });
+    return this.#decode(start, true);
   }
 
-  #decode(chunk: Buffer): Buffer {
-    return this.#decoder ? Buffer.from(this.#decoder.decode(chunk, { stream: true })) : chunk;
+  /** Returns the byte that `push` held back because it had only one. */
+  end(): Buffer {
+    return this.#decode(this.#first ?? Buffer.alloc(0), false);
+  }
+
+  #decode(chunk: Buffer, stream: boolean): Buffer {
+    try {
+      return this.#decoder ? Buffer.from(this.#decoder.decode(chunk, { stream })) : chunk;
+    } catch {
+      throw this.#errorOf('the text begins like UTF-16, but is damaged or cut short; save it again, as UTF-8');
+    }
   }
 }

@@ -31,6 +31,8 @@ export interface Shell {
   open(database: number, handlers: { reply(line: Buffer): void; quit(): void }): LineClient;
   /** Converts single quotes and unquoted JSON into a line of the protocol; undefined if one of them is not closed. */
   convert(typedLine: string): string | undefined;
+  /** The reply to a converted line that must not be sent. */
+  typedRefusal(line: string): string | undefined;
   /** Formats a reply as tables, or returns undefined if tables cannot show all of it. */
   replyTables(line: string, reply: string): readonly ReplyTable[] | undefined;
   adviceFor(line: string, reply: string): string | undefined;
@@ -81,9 +83,10 @@ export class Tab {
       },
     });
     const client = this.#console;
+    const refusal = consent === false ? this.#shell.declinedReply : this.#shell.typedRefusal(line);
     // The console is also busy during the lookup.
     this.#onReply = () => {};
-    const bypass = consent === undefined ? await this.#shell.findBypass(line, client) : undefined;
+    const bypass = consent === undefined && !refusal ? await this.#shell.findBypass(line, client) : undefined;
     this.#onReply = undefined;
     if (this.#stream.closed) throw new UiError('unreachable', 'The page lost its connection, so nothing was sent.');
     if (bypass?.needsConsent)
@@ -96,7 +99,7 @@ export class Tab {
     const timer = setTimeout(() => client.interrupt(), maxCommandMs);
     const reply = await new Promise<string>((resolve) => {
       this.#onReply = resolve;
-      if (consent === false) client.refuse(this.#shell.declinedReply, Buffer.from(line));
+      if (refusal) client.refuse(refusal, Buffer.from(line));
       else client.send(Buffer.from(line));
     });
     this.#onReply = undefined;

@@ -4,11 +4,11 @@ import { fakeNode, ScriptRun } from './script-run.js';
 
 describe('COMMIT after an error', () => {
   it.each([
-    ['each line', ['BEGIN', 'SET a 1', 'NONSENSE', 'COMMIT'], true],
-    ['each line of the transaction', ['PING\nPING', 'BEGIN', 'SET a 1', 'NONSENSE', 'COMMIT\nPING'], true],
-    ['only the lines after BEGIN', ['PING\nBEGIN', 'SET a 1', 'NONSENSE', 'COMMIT'], false],
-    ['only the error', ['BEGIN\nSET a 1', 'NONSENSE', 'COMMIT'], false],
-    ['all but an error of the node', ['BEGIN', 'SET a 1', 'NONSENSE\nCOMMIT'], false],
+    ['each line', ['BEGIN', 'SET a 1', 'HSET', 'COMMIT'], true],
+    ['each line of the transaction', ['PING\nPING', 'BEGIN', 'SET a 1', 'HSET', 'COMMIT\nPING'], true],
+    ['only the lines after BEGIN', ['PING\nBEGIN', 'SET a 1', 'HSET', 'COMMIT'], false],
+    ['only the error', ['BEGIN\nSET a 1', 'HSET', 'COMMIT'], false],
+    ['all but an error of the node', ['BEGIN', 'SET a 1', 'HSET\nCOMMIT'], false],
     ['all but an error of the CLI', ['BEGIN', 'SET a 1', 'REPLIES RAW\nCOMMIT'], false],
   ])('of a sender that awaits %s', async (_, chunks, commits) => {
     const { node, map } = await fakeNode();

@@ -38,12 +38,20 @@ describe('without --bail', () => {
   it.each([
     ['a COMMIT that is read long after the error', `${transfer}${`SET c ${'x'.repeat(200)}\n`.repeat(10_000)}COMMIT\n`],
     ['a COMMIT with a condition', `${transfer}COMMIT IFVALUE bob x\n`],
-    ['a typo', 'BEGIN\nINCR alice -10\nINRC bob 10\nCOMMIT\n'],
+    ['a usage error', 'BEGIN\nINCR alice -10\nINCR bob 1 0\nCOMMIT\n'],
     ['a refused subscription', 'BEGIN\nINCR alice -10\nSUBSCRIBE news\nCOMMIT\n'],
     ['a line that is too long', `BEGIN\nINCR alice -10\nSET a ${'x'.repeat(9_000_000)}\nCOMMIT\n`],
   ])('commits nothing of a transaction with %s', async (_, script) => {
     const { code, replies, alice } = await run(script);
     expect([code, replies!.at(-1), alice]).toEqual([1, 'ERR aborted', 100]);
+  });
+
+  it('ends at a mistyped command, and rolls its transaction back', async () => {
+    expect(await run('BEGIN\nINCR alice -10\nINRC bob 10\nCOMMIT\n')).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/in line 3, .*; the transaction was rolled back\n$/),
+      alice: 100,
+    });
   });
 });
 

@@ -15,7 +15,7 @@ describe('MULTI in the CLI', () => {
   });
 
   it.each([
-    ['the node refuses', 'NONSENSE', 'ERR syntax'],
+    ['the node refuses', 'HSET', 'ERR syntax'],
     ['the CLI refuses', 'REPLIES RAW', 'ERR unsupported'],
     ['the session refuses', 'SEQ 1 SET c 1', 'ERR session'],
   ])('rolls back at EXEC after a command that %s, and commits the next transaction', async (_, line, refusal) => {
@@ -33,11 +33,11 @@ describe('MULTI in the CLI', () => {
 
   it('an error does not abort the transaction if it precedes MULTI', async () => {
     const { node, map } = await fakeNode();
-    await new ScriptRun(node).end('NONSENSE\nMULTI\nSET a 1\nEXEC\n');
+    await new ScriptRun(node).end('HSET\nMULTI\nSET a 1\nEXEC\n');
     expect([...map.keys()]).toEqual(['a']);
   });
 
-  it.each(['MULTI', 'MULTI;', 'MULTI now'])('sends no write after a refused %s', async (multi) => {
+  it.each(['MULTI', 'MULTI now'])('sends no write after a refused %s', async (multi) => {
     const { node, map } = await fakeNode();
     node.script = (line) => (line.startsWith('BEGIN') ? 'ERR syntax refused' : undefined);
     const run = new ScriptRun(node);

@@ -42,8 +42,15 @@ async function quit(terminal: PseudoTerminal): Promise<string> {
   return terminal.screen.replace(/\s+/g, ' ');
 }
 
+/** Waits for the refusal of a line that stops a paste, and leaves. */
+async function leaveAfter(terminal: PseudoTerminal, refusal: string): Promise<void> {
+  await until('the refusal', hangMs, () => terminal.screen.includes(refusal));
+  terminal.type('\x04');
+  await terminal.exited;
+}
+
 describe.each(pastes)('a paste %s', (_, paste) => {
-  it.each(['INCR y 10', 'INRC y 10'])('commits nothing after %s', async (line) => {
+  it.each(['INCR y 10', 'INCR'])('commits nothing after %s', async (line) => {
     const terminal = await open();
     await terminal.trickle(paste(`BEGIN\rINCR x -10\r${line}\rCOMMIT\r`), 3, 5);
     expect(await quit(terminal)).toContain(
@@ -56,10 +63,9 @@ describe.each(pastes)('a paste %s', (_, paste) => {
     const terminal = await open();
     const [first, rest] = paste(`${begin}\r|SET x new\rROLLBACK\r`).split('|');
     await terminal.trickle(first!, 3);
-    await terminal.shows('>');
     await until('the refusal', hangMs, () => terminal.screen.includes('ERR syntax'));
     await terminal.trickle(rest!, 3);
-    expect(await quit(terminal)).toContain('did you mean BEGIN?');
+    await leaveAfter(terminal, 'did you mean BEGIN?');
     expect(await other.ask('GET x')).toBe('"100"');
   });
 
@@ -99,10 +105,10 @@ describe('bracketed paste', () => {
     expect(terminal.output.match(/\x1b\[\?2004./g)).toEqual(['\x1b[?2004h', '\x1b[?2004l']);
   });
 
-  it.each(['\x15', '\x04', '\x1b[D'])('refuses a command with %j, and fails its transaction', async (control) => {
+  it.each(['\x15', '\x04', '\x1b[D'])('refuses a command with %j, and commits nothing', async (control) => {
     const terminal = await open();
     await terminal.trickle(marked(`BEGIN\rSET x 1\rSET y 1${control}2\rCOMMIT\r`), 3);
-    expect(await quit(terminal)).toMatch(/has a control character.* ERR aborted /);
+    await leaveAfter(terminal, 'has a control character');
     expect(await other.ask('MGET x y')).toBe('["100","abc"]');
   });
 
@@ -127,13 +133,15 @@ describe('bracketed paste', () => {
   it('writes nothing after a BEGIN that it refuses', async () => {
     const terminal = await open();
     await terminal.trickle(marked('BEGIN\x1b[0m\rSET x new\rROLLBACK\r'), 3);
-    expect(await quit(terminal)).toMatch(/has a control character.* ERR aborted BEGIN was refused/);
+    await leaveAfter(terminal, 'has a control character');
     expect(await other.ask('GET x')).toBe('"100"');
   });
 
   it('does not recall a refused command, which has lost its control characters', async () => {
     const terminal = await open();
-    terminal.type(`INCR x\r${marked('SET y 1\x012\r')}\x1b[A\r`);
+    terminal.type(`INCR x\r${marked('SET y 1\x012\r')}`);
+    await until('the refusal', hangMs, () => terminal.screen.includes('ERR syntax'));
+    terminal.type('\x1b[A\r');
     await quit(terminal);
     expect(await other.ask('MGET x y')).toBe('["102","abc"]');
   });

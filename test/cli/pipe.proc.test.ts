@@ -57,9 +57,10 @@ describe('the CLI on a pipe', () => {
 
   it('exits with 1 after an ERR reply', async () => {
     const [node] = await fakes(1);
-    expect(await pipe(node!, 'SET a 1\nFOO\nGET a\n')).toEqual({
+    node!.script = (line) => (line === 'GET' ? 'ERR syntax usage: GET key' : undefined);
+    expect(await pipe(node!, 'SET a 1\nGET\nGET a\n')).toEqual({
       code: 1,
-      stdout: 'OK\nERR syntax unknown command\n"1"\n',
+      stdout: 'OK\nERR syntax usage: GET key\n"1"\n',
       stderr: '',
     });
   });
@@ -153,37 +154,6 @@ describe('the CLI on a pipe', () => {
     }
   });
 
-  it('sends each line as one command, and warns about lines that look like mistakes', async () => {
-    const [node] = await fakes(1);
-    node!.script = (line) => (line.includes('SET a') ? 'OK' : undefined);
-    const lines = [
-      "SET a 'b'",
-      "SET a it's",
-      'SET a {"b":1}',
-      'SET a {"b": 1}',
-      'SET a {',
-      'PING',
-      'SET a “b”',
-      "SET a 'b",
-      'SET a "b',
-    ];
-    const { code, stdout, stderr } = await pipe(node!, lines.join('\n'));
-    expect({ code, stdout }).toEqual({ code: 0, stdout: 'OK\nOK\nOK\nOK\nOK\nPONG\nOK\nOK\nOK\n' });
-    const sent = node!.received.map((line) => Buffer.from(line, 'latin1').toString());
-    expect(sent.filter((line) => line !== 'SESSION').map((line) => line.replace(/^SEQ .* FROM \d+ /, ''))).toEqual(
-      lines,
-    );
-    const goesOn = 'is not closed, and the next line is another command; put the value on one line, in double quotes';
-    expect(stderr.split('\n')).toEqual([
-      'distributed: line 1: single quotes are part of the value; did you mean: SET a "b"',
-      String.raw`distributed: line 4: a value without quotes ends at a blank; did you mean: SET a "{\"b\": 1}"`,
-      `distributed: line 5: { ${goesOn}`,
-      'distributed: line 7: “ is part of the value here; to quote it use "',
-      `distributed: line 8: ' ${goesOn}`,
-      '',
-    ]);
-  });
-
   it('sends bytes that are not UTF-8 unchanged, with a warning', async () => {
     const [node] = await fakes(1);
     const { code, stderr } = await pipe(node!, [Buffer.from('PING\nSET a \xe9\n', 'latin1')]);
@@ -194,7 +164,7 @@ describe('the CLI on a pipe', () => {
 
   it('warns about the first ten suspicious lines, then prints a count of the rest', async () => {
     const [node] = await fakes(1);
-    const { stderr } = await pipe(node!, "SET a 'b'\n".repeat(25));
+    const { stderr } = await pipe(node!, 'SET a “b”\n'.repeat(25));
     expect(stderr.split('\n')).toHaveLength(12);
     expect(stderr).toMatch(/\ndistributed: line 10: .*\ndistributed: and 15 more lines like these\n$/);
   });

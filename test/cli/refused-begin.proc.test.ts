@@ -2,6 +2,7 @@ import { closeSync, openSync, writeSync } from 'node:fs';
 import { devNull } from 'node:os';
 import { Writable } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { resemblesBegin } from '../../src/cli/shell/transaction.js';
 import { until } from '../support/cluster.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
 import { fakeNode, ScriptRun } from './script-run.js';
@@ -22,12 +23,6 @@ describe('a script whose BEGIN is refused', () => {
     ['BEGIN', 'ERR no-leader', 'COMMIT'],
     ['BEGIN', 'ERR no-leader', 'ROLLBACK'],
     ['BEGIN TRANSACTION', 'ERR syntax', 'COMMIT'],
-    ['BEGIN;', 'ERR syntax', 'COMMIT'],
-    ...['BEGN', 'bgein', 'BEG', 'MUTLI', "'BEGIN'", 'START TRANSACTION;', 'strat transaction', 'TXN'].map((begin) => [
-      begin,
-      'ERR syntax',
-      'ROLLBACK',
-    ]),
   ])('runs no command of the transaction: %s, %s, %s', async (begin, refusal, end) => {
     const { node, map } = await refusing(`${refusal} why`);
     const run = new ScriptRun(node);
@@ -44,10 +39,11 @@ describe('a script whose BEGIN is refused', () => {
     expect([...map.keys()]).toEqual(['b']);
   });
 
-  it.each(['STATS', 'LOGIN ada', 'SETT a 1'])('goes on after %s, which resembles no BEGIN', async (line) => {
+  it.each(['BEGIN;', 'BEGN', 'MULTI;', "'BEGIN'", 'START TRANSACTION;'])('ends at %s', async (begin) => {
     const { node, map } = await fakeNode();
-    await new ScriptRun(node).end(`${line}\nSET b 2\n`);
-    expect([...map.keys()]).toEqual(['b']);
+    const run = new ScriptRun(node);
+    expect(await run.end(`${begin}\nSET a 1\nROLLBACK\nSET b 2\n`)).toBe(1);
+    expect([run.replies, map.size]).toEqual([['ERR syntax'], 0]);
   });
 
   it('a nested BEGIN fails the open transaction', async () => {
@@ -81,6 +77,15 @@ describe('a script whose BEGIN is refused', () => {
     await run.end('SET a 1\nROLLBACK\n');
     expect(map.size).toBe(0);
   });
+});
+
+it.each([
+  ...['BEGN', 'bgein', 'BEG', 'MUTLI', 'START TRANSACTION;', 'strat transaction', 'TXN'].map(
+    (line) => [line, true] as const,
+  ),
+  ...['STATS', 'LOGIN ada', 'SETT a 1'].map((line) => [line, false] as const),
+])('whether %s counts as a mistyped BEGIN: %s', (line, isBegin) => {
+  expect(resemblesBegin(Buffer.from(line))).toBe(isBegin);
 });
 
 describe('a client that waits for the reply to a refused BEGIN', () => {

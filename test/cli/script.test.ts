@@ -6,11 +6,11 @@ import { Script } from '../../src/cli/shell/script.js';
 import { cpuMs, minRatio } from '../support/windows.js';
 import { fakeNode, ScriptRun } from './script-run.js';
 
-/** The warnings about a line. */
+/** The warnings about a line, and its refusal. */
 function toldOf(line: string): string[] {
   const told: string[] = [];
-  new Script((text) => told.push(text)).command(Buffer.from(line));
-  return told;
+  const refusal = new Script((text) => told.push(text)).command(Buffer.from(line))?.refusal;
+  return refusal ? [...told, refusal] : told;
 }
 
 describe('a line of a script', () => {
@@ -20,27 +20,29 @@ describe('a line of a script', () => {
     'SET a "b\rc"',
     "SET it's a[1] b{2}",
     'SET "a \\" \'b" c',
-    'SET a "open \'b',
+    'ZRANGEBYLEX z [a [b',
+    'MSET {u}:a [1,2] {u}:b {"c":3}',
     '  ',
   ])('is sent without a warning: %s', (line) => {
     expect(toldOf(line)).toEqual([]);
   });
 
   it.each([
-    ["SET a 'b'", 'single quotes'],
-    ['SET a\t{"b": 1}', 'a value without quotes'],
-    ['SET "a" “b”', '“ is part of the value'],
-    ['SET a [1,', '[ is not closed'],
-    ['DEL a\rDEL b', 'a CR without LF'],
-  ])('is sent with a warning: %s', (line, warning) => {
-    expect(toldOf(line)).toEqual([expect.stringContaining(warning)]);
+    ["SET a 'b'", /^ERR .* single quote/],
+    ['SET a\t{"b": 1}', /^ERR .* a value with blanks/],
+    ['SET "a" “b”', /^line 1: “ is part of the value/],
+    ['SET a [1,', /^ERR syntax \[ is not closed/],
+    ['SET a "open \'b', /^ERR syntax " is not closed/],
+    ['DEL a\rDEL b', /^ERR syntax a CR without LF/],
+  ])('is refused, or sent with a warning: %s', (line, told) => {
+    expect(toldOf(line)).toEqual([expect.stringMatching(told)]);
   });
 
   it('line numbers in warnings count blank lines and comments', () => {
     const told: string[] = [];
     const script = new Script((text) => told.push(text));
-    const commands = ['', '# comment', '  # indented', "SET a 'b'"].map((line) => script.command(Buffer.from(line)));
-    expect(commands.map(String)).toEqual(['undefined', 'undefined', 'undefined', "SET a 'b'"]);
+    const commands = ['', '# comment', '  # indented', 'SET a “b”'].map((line) => script.command(Buffer.from(line)));
+    expect(commands.map((one) => one?.line.toString())).toEqual([undefined, undefined, undefined, 'SET a “b”']);
     expect(told).toEqual([expect.stringMatching(/^line 4: /)]);
   });
 
@@ -59,7 +61,7 @@ describe('a bare CR', () => {
     ['\ufeff# comment\rSET a 1\rSET b 2\r\n', ['SET a 1', 'SET b 2']],
     ['SET a 1\rSET b "2\r3"\rGET a', ['SET a 1', 'SET b "2\r3"', 'GET a']],
     ['SET a 1\n# comment\rSET b 2\n', ['SET a 1', 'SET b 2']],
-    ['SET a 1\rFLUSHALL\nSET b 2\r3', ['SET a 1\rFLUSHALL', 'SET b 2\r3']],
+    ['SET a 1\nSET b 2\rFLUSHALL\n', ['SET a 1']],
   ])('ends a line, unless it may be part of a value: %j', async (input, commands) => {
     const { node } = await fakeNode();
     await new ScriptRun(node).end(input);

@@ -93,16 +93,13 @@ it('a subscription drops messages while its output is not being read, and report
   expect(await code).toBe(0);
 });
 
-it('a piped KEYS prints hints about patterns and the default limit to stderr, leaving stdout unchanged', async () => {
+it('a piped KEYS prints a hint about patterns to stderr', async () => {
   await other.ask(`MSET ${Array.from({ length: 1_001 }, (_, n) => `k:${1_000 + n} v`).join(' ')}`);
   const input = 'KEYS *\nKEYS k:\nKEYS k: LIMIT 1000\nKEYS none\nLRANGE * 0 1\n';
   const { code, stdout, stderr } = await runProgram(['cli', address], { input });
   const lists = stdout.trimEnd().split('\n');
-  expect([code, lists.map((list) => JSON.parse(list).length)]).toEqual([0, [0, 1_000, 1_000, 0, 0]]);
-  expect(stderr.trimEnd().split('\n')).toEqual([
-    expect.stringContaining('KEYS takes a prefix, not a pattern'),
-    expect.stringMatching(/KEYS stops at 1,000 keys .* AFTER "k:1999"$/),
-  ]);
+  expect([code, lists.map((list) => JSON.parse(list).length)]).toEqual([0, [0, 1_001, 1_000, 0, 0]]);
+  expect(stderr.trimEnd().split('\n')).toEqual([expect.stringContaining('KEYS takes a prefix, not a pattern')]);
 });
 
 it('when its node dies, a subscription continues and reports the gap, and MONITOR ends with an error', async () => {

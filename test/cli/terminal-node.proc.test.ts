@@ -167,7 +167,7 @@ it('completes keys as the logged-in user, and reports a denial', async () => {
 
 it('does not reformat replies that go to a pipe', async () => {
   const { stdout } = await runProgram(['cli', address], { input: 'MGET "user:3 x"\nKEYS *\n' });
-  expect(stdout).toBe('["\\u001b[2J\u009b\u202e\\udcff"]\n[]\n');
+  expect(stdout).toBe('["\\u001b[2J\\u009b\\u202e\\udcff"]\n[]\n');
 });
 
 it('get escapes control characters on a terminal', async () => {

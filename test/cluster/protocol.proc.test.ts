@@ -100,10 +100,10 @@ it('STATUS, MEMBERS and HELP are one line of JSON, from every node', async () =>
 
 describe('the CLI on a pipe', () => {
   it('exits with 1 after an error, and sends the lines after it', async () => {
-    const run = await runProgram(['cli', cluster.nodes[0]!.address], { input: 'NOPE\nPING\n' });
+    const run = await runProgram(['cli', cluster.nodes[0]!.address], { input: 'GET\nPING\n' });
     expect(run.code).toBe(1);
     const lines = run.stdout.split('\n');
-    expect(lines[0]).toMatch(/^ERR syntax unknown command "NOPE"/);
+    expect(lines[0]).toMatch(/^ERR syntax usage: GET/);
     expect(lines.slice(1)).toEqual(['PONG', '']);
   });
 

@@ -272,6 +272,15 @@ describe('the console', () => {
     expect((await run('KEYS typed/*')).advice).toMatch(/use KEYS typed\/$/);
   });
 
+  it('refuses what the prompt refuses, and shows invisible characters in an error', async () => {
+    const run = async (line: string) => (await served.post('console', { tab: events.tab, line })).reply;
+    await run('SET kept 1');
+    expect(await run('DEL tmp # but not kept')).toMatch(/^ERR syntax a comment needs a line of its own/);
+    expect(await run('SET kept caf\ufffd')).toMatch(/^ERR syntax .* not UTF-8/);
+    expect(await run('GET\u00a0kept')).toContain('GET\\u00a0kept');
+    expect(await run('GET kept')).toBe('"1"');
+  });
+
   it('each browser tab has its own transaction, which ends when the tab closes', async () => {
     const other = await served.open();
     const run = ({ tab }: Events, line: string) => served.post('console', { tab, line });

@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { printable } from '../../terminal/report.js';
 
 /** Quotes and escapes a string in line protocol syntax, so that the user can type it back in. */
-export const quoted = (text: string): string => printable(JSON.stringify(text));
+export const quoted = (text: string): string => printable(JSON.stringify(text)).replaceAll('\ufffd', '\\ufffd');
 
 /** Leaves a string unquoted unless that would be ambiguous. */
 export const quoteIfAmbiguous = (text: string): string =>

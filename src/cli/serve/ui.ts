@@ -9,6 +9,7 @@ import { type LocalNodes, startUi } from '../../ui/ui.js';
 import { adviceFor } from '../shell/advice.js';
 import { declinedReply, findBypass } from '../shell/bypass.js';
 import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
+import { typedRefusal } from '../shell/refusals.js';
 import { replyTables } from '../shell/reply.js';
 import { InputConverter } from '../shell/typed.js';
 
@@ -30,6 +31,7 @@ export async function servePage(client: ClusterClientOptions, port: number, node
       open: (database, handlers) =>
         new ClusterClient({ ...client, database }, { ...handlers, note: ignore, drain: ignore, unreachable: ignore }),
       convert: (typed) => new InputConverter().add(typed),
+      typedRefusal,
       replyTables,
       adviceFor,
       findBypass,

@@ -69,7 +69,7 @@ import { type ErrorReply, isErrorReply, parseError } from '../../client/error-re
 import { replyTimeoutFor, watchReplyTimeout } from '../../client/reply-timeout.js';
 import { leavesOutcomeUnknown } from '../../client/sequences.js';
 import { messages } from '../../protocol/commands.js';
-import { reasonOf } from '../../terminal/report.js';
+import { reasonOf, visible } from '../../terminal/report.js';
 import { multiNote, resolveAlias } from './multi.js';
 import { Sequencer } from './sequencer.js';
 import { intendedKindOf, TransactionRecord } from './transaction.js';
@@ -467,7 +467,9 @@ export class ClusterClient {
     if (item.kind === 'constant' && line.equals(ok) && nameOf(item.line.toString()) === 'AUTH')
       this.authLine = item.line;
     this.#trackTransaction(item, replyStart);
-    this.#handlers.reply(outcomeOf(item, line), item.line);
+    const reply = outcomeOf(item, line);
+    const isError = isErrorReply(reply.toString('latin1', 0, headBytes));
+    this.#handlers.reply(isError ? Buffer.from(visible(reply.toString())) : reply, item.line);
     if (item.kind === 'quit' && line.equals(ok)) this.#quit();
     if (!this.full || this.unanswered > maxLines / 2 || this.#pendingBytes > maxBytes / 2) return;
     this.full = false;

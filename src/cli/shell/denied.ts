@@ -4,7 +4,7 @@ import { atomicClauses, commands, messages } from '../../protocol/commands.js';
 import { keysIn } from '../../protocol/redis-keys.js';
 import { parseJson } from '../display/json.js';
 import { quoted } from '../display/words.js';
-import { closingQuote } from './typed.js';
+import { wordsOf } from './typed.js';
 
 const maxNamedKeys = 8;
 const clauses = [...atomicClauses.conditions, ...atomicClauses.effects].map((usage) => usage.split(' '));
@@ -38,13 +38,5 @@ export function keysOfLine(line: string, which: 'all' | 'written' = 'all'): read
   return keys;
 }
 
-function argsOf(line: string): string[] {
-  const args: string[] = [];
-  const argPattern = /"|[^ \t]+/g;
-  for (let found = argPattern.exec(line); found; found = argPattern.exec(line)) {
-    if (found[0] === '"') argPattern.lastIndex = closingQuote(line, found.index + 1) + 1 || line.length;
-    const word = line.slice(found.index, argPattern.lastIndex);
-    args.push(found[0] === '"' ? String(parseJson(word) ?? word) : word);
-  }
-  return args;
-}
+const argsOf = (line: string): string[] =>
+  wordsOf(line).map((word) => (word[0] === '"' ? String(parseJson(word) ?? word) : word));

@@ -17,8 +17,8 @@ import { bracketedPasteOff, bracketedPasteOn, PasteFilter } from './paste.js';
 import { HistorySearch } from './search.js';
 
 export interface EditorHandlers {
-  /** `hasControls`: the user pasted control characters into the line, which now has U+FFFD in their place. */
-  line(text: string, hasControls: boolean): void;
+  /** The line has U+FFFD in place of pasted control characters, and of invalid UTF-8. */
+  line(text: string): void;
   /** `interrupt`, `suspend` and `end` handle Ctrl-C, Ctrl-Z and Ctrl-D. */
   interrupt(): void;
   suspend(): void;
@@ -50,7 +50,6 @@ export class LineEditor {
     key: (text, key) => this.#onKey(text, key),
     text: (text) => this.#onPastedText(text),
   });
-  #hasPastedControls = false;
   #prompt = '';
   /** The prompt that stays in the scrollback. */
   #finalPrompt = '';
@@ -75,9 +74,7 @@ export class LineEditor {
     this.#readline = createInterface({ input, output, ...options })
       .on('line', (line) => {
         this.#isPrompting = false;
-        const hasControls = this.#hasPastedControls && line.includes('\ufffd');
-        this.#hasPastedControls = false;
-        handlers.line(line, hasControls);
+        handlers.line(line);
       })
       .on('SIGINT', handlers.interrupt)
       .on('SIGTSTP', handlers.suspend)
@@ -175,7 +172,6 @@ export class LineEditor {
 
   #onPastedText(pasted: string): void {
     const text = pasted.replace(controls, '\ufffd');
-    this.#hasPastedControls ||= text !== pasted;
     // Readline takes a key without a name for text.
     this.#onKey(text, { sequence: text });
   }

@@ -3,7 +3,17 @@
  * so only the owner may read the file. The CLI appends each command at once. So several CLIs can share the file, and a
  * killed CLI loses no history. If the file cannot be read or written, the CLI works without a history.
  */
-import { appendFileSync, chmodSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join } from 'node:path';
 import { mayHoldPassword } from './passwords.js';
@@ -31,13 +41,12 @@ export class History {
   #lastLine: string | undefined;
 
   constructor(path: string | undefined) {
+    // A link to the null device is a common way to keep no history, and that device's mode must stay as it is.
+    if (path === undefined || ignoringErrors(() => statSync(path).isFile()) === false) return;
     this.#path = path;
-    if (path === undefined) return;
-    const allLines = ignoringErrors(() => readFileSync(path, 'utf8').split('\n').filter(Boolean)) ?? [];
-    const savedLines = allLines.filter(worthKeeping);
-    // An older version may have saved a password, which must leave the file too.
-    if (savedLines.length > 2 * maxLines || savedLines.length < allLines.length)
-      ignoringErrors(() => replace(path, savedLines.slice(-maxLines)));
+    const savedLines = ignoringErrors(() => readFileSync(path, 'utf8').split('\n').filter(Boolean)) ?? [];
+    if (savedLines.length > 2 * maxLines)
+      ignoringErrors(() => replace(realpathSync(path), savedLines.slice(-maxLines)));
     this.lines = savedLines.slice(-maxLines).reverse();
     this.#lastLine = this.lines[0];
   }

@@ -72,4 +72,4 @@ async function lastKey(prefix: Buffer, ask: (line: Buffer) => Promise<string>): 
 }
 
 /** A key as the user would type it. */
-const typable = (key: string): string => (/^$|^'|\s/.test(key) || quoted(key) !== `"${key}"` ? quoted(key) : key);
+const typable = (key: string): string => (/^#?$|^'|\s/.test(key) || quoted(key) !== `"${key}"` ? quoted(key) : key);

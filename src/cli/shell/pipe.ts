@@ -1,6 +1,7 @@
 /**
  * The CLI on a pipe. It reads commands from standard input, one on each line, and prints only their replies on standard
- * output. It sends commands without waiting for earlier replies, except with --bail, which stops at the first error.
+ * output. It sends commands without waiting for earlier replies, except after a line whose error ends the script: those
+ * of refusals.ts, and with --bail every line.
  *
  * A subscription or MONITOR (streams.ts) begins when all earlier lines have their replies. Later lines run only if it
  * fails.
@@ -11,21 +12,25 @@
 import { fstatSync, type Stats } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { Fifo } from '../../base/fifo.js';
+import { isErrorReply } from '../../client/error-reply.js';
 import { LineSplitter } from '../../client/lines.js';
-import { cannotWrite, isReaderGone, printNotice } from '../../terminal/report.js';
+import { cannotWrite, isReaderGone, printable, printNotice } from '../../terminal/report.js';
 import { Utf8 } from '../../terminal/utf8.js';
 import { keysAdvice } from './advice.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
-import { Script } from './script.js';
+import { mustSucceed } from './refusals.js';
+import { Script, type ScriptCommand } from './script.js';
 import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } from './streams.js';
-import { nameOf } from './typed.js';
+import { argsOf, nameOf } from './typed.js';
 
 /** The server's default limit on bytes per line. A longer line would close the connection and lose later lines. */
 const maxLineBytes = 8_388_608;
-const newline = Buffer.from('\n');
-const listStart = '['.charCodeAt(0);
+const newline = '\n'.charCodeAt(0);
 /** Maximum number of KEYS hints per CLI process, so that a script with KEYS in a loop does not flood stderr. */
 const maxAdvice = 10;
+/** The highest LIMIT of KEYS. */
+const maxListedKeys = 1_000_000;
+const tooManyKeys = 'ERR too-large KEYS found 1,000,000 keys or more; read pages with LIMIT and AFTER';
 const rollbackAdvice = 'it was rolled back; end it with COMMIT to keep what it wrote';
 const partialCommitWarning =
   'COMMIT committed a transaction in which a command had failed; pass --bail to roll back at the first error';
@@ -38,7 +43,7 @@ export interface PipeOptions extends ClusterClientOptions {
 interface InputLine {
   readonly number: number;
   /** Undefined if the line exceeds `maxLineBytes`. */
-  readonly command: Buffer | undefined;
+  readonly command: ScriptCommand | undefined;
 }
 
 /**
@@ -59,10 +64,15 @@ class PipeRunner {
   /** The lines that were read but not yet sent. The input is paused while there are any. */
   readonly #unsent = new Fifo<InputLine>();
   #lastSentLineNumber = 0;
+  /** Whether an error in reply to the last sent line ends the script, and whether it has got one. */
+  #mustSucceed = false;
+  #mustStop = false;
+  /** The KEYS commands that ask for all keys. */
+  readonly #wholeListings = new WeakSet<Buffer>();
   readonly #client: ClusterClient;
   readonly #done: Promise<number>;
   #finish: (code: number) => void = () => {};
-  #replies: Buffer[] = [];
+  #replies: string[] = [];
   #failed = false;
   #hasInputEnded = false;
   #isFinished = false;
@@ -82,7 +92,7 @@ class PipeRunner {
       this.#finish = resolve;
     });
     this.#client = new ClusterClient(options, {
-      reply: (line, sent) => this.#onReply(line, sent),
+      reply: (line, sent) => this.#onReply(line.toString(), sent),
       note: printNotice,
       mayBeProgram: !('isTTY' in input && input.isTTY),
       partialCommit: () => printNotice(partialCommitWarning),
@@ -99,7 +109,7 @@ class PipeRunner {
 
   async run(): Promise<number> {
     await this.#client.start();
-    const text = new Utf8();
+    const text = new Utf8((problem) => new Error(problem));
     const script = new Script(printNotice);
     const take = (line: Buffer, isLast = false): void => {
       for (const command of script.commands(line, isLast)) this.#enqueue({ number: script.lineNumber, command });
@@ -111,22 +121,31 @@ class PipeRunner {
         this.#enqueue({ number: script.lineNumber, command: undefined });
       },
     });
-    this.#input.on('data', (chunk: Buffer) => {
-      const bytes = text.push(chunk);
-      if (bytes.length > 0) this.#isMidLine = bytes.at(-1) !== newline[0];
-      lines.push(bytes);
-      if (this.#client.full || this.#mustWait) this.#input.pause();
-    });
-    this.#input.once('error', (error) => {
-      printNotice(`cannot read the input: ${error.message}`);
+    const failToRead = ({ message }: Error): void => {
+      printNotice(`cannot read the input: ${message}`);
       this.#failed = true;
       this.#end();
+    };
+    const read = (decode: () => Buffer): void => {
+      try {
+        const bytes = decode();
+        if (bytes.length > 0) this.#isMidLine = bytes.at(-1) !== newline;
+        lines.push(bytes);
+      } catch (error) {
+        failToRead(error as Error);
+      }
+    };
+    this.#input.on('data', (chunk: Buffer) => {
+      read(() => text.push(chunk));
+      if (this.#client.full || this.#mustWait) this.#input.pause();
     });
+    this.#input.once('error', failToRead);
     this.#output.on('error', (error) => this.#outputFailed(error));
     this.#input.once('end', () => {
       // A node ignores a last line without a newline, because a broken connection may have cut it. Here the input is
       // complete, so the CLI sends the line.
-      lines.push(text.end());
+      read(() => text.end());
+      if (this.#isFinished) return;
       const last = lines.end();
       if (last) take(last, true);
       script.end();
@@ -138,7 +157,7 @@ class PipeRunner {
 
   /** Whether an earlier line keeps the next one from being sent. */
   get #mustWait(): boolean {
-    return this.#stream !== undefined || (this.#bail && (this.#failed || this.#client.unanswered > 0));
+    return this.#stream !== undefined || this.#mustStop || (this.#mustSucceed && this.#client.unanswered > 0);
   }
 
   #enqueue(line: InputLine): void {
@@ -152,12 +171,25 @@ class PipeRunner {
 
   #send({ number, command }: InputLine): void {
     this.#lastSentLineNumber = number;
+    this.#mustSucceed = this.#bail || (!!command && (command.refusal !== undefined || mustSucceed(command.line)));
     if (!command)
       return void this.#client.refuse(`ERR too-large line of more than ${maxLineBytes} bytes; it was not sent`);
-    const streamCommand = streamCommandIn(command);
-    if (!streamCommand) return void this.#client.send(command, this.#replies.length > 0);
+    const { line, refusal } = command;
+    if (refusal !== undefined) return void this.#client.refuse(refusal, line);
+    const streamCommand = streamCommandIn(line);
+    if (!streamCommand) return void this.#client.send(this.#listingAllKeys(line), this.#replies.length > 0);
     this.#stream = { command: streamCommand };
     this.#continueIfAnswered();
+  }
+
+  /** Gives a KEYS without a LIMIT the highest one, because its reply would not show that keys are missing. */
+  #listingAllKeys(line: Buffer): Buffer {
+    const args = nameOf(line.toString('latin1', 0, 64)) === 'KEYS' ? argsOf(line) : undefined;
+    // The two options come last, each with one argument.
+    if (!args || [args.at(-2), args.at(-4)].some((arg) => /^limit$/i.test(`${arg}`))) return line;
+    const listing = Buffer.from(line.toString('latin1').replace(/\r?$/, ` LIMIT ${maxListedKeys}`), 'latin1');
+    this.#wholeListings.add(listing);
+    return listing;
   }
 
   #readMore(): void {
@@ -166,7 +198,7 @@ class PipeRunner {
 
   async #runStream(): Promise<void> {
     const stream = this.#stream!;
-    const print = (line: string): void => this.#print(Buffer.from(line));
+    const print = (line: string): void => this.#print(line);
     const output: StreamOutput = {
       line: print,
       message: (_channel, _value, line) => print(line),
@@ -193,32 +225,36 @@ class PipeRunner {
     return output !== undefined && (output.isFile() || output.isCharacterDevice());
   }
 
-  #onReply(line: Buffer, sent: Buffer): void {
-    if (isFailure(line)) this.#failed = true;
-    this.#print(line);
-    if (line[0] === listStart && this.#adviceCount < maxAdvice) this.#explainList(sent, line);
+  #onReply(line: string, sent: Buffer): void {
+    const isCutShort = this.#wholeListings.has(sent) && line[0] === '[' && JSON.parse(line).length === maxListedKeys;
+    const reply = isCutShort ? tooManyKeys : line;
+    if (isErrorReply(reply)) {
+      this.#failed = true;
+      this.#mustStop ||= this.#mustSucceed && this.#client.unanswered === 0;
+    }
+    this.#print(reply);
+    if (reply === '[]' && this.#adviceCount < maxAdvice) this.#explainEmptyList(sent.toString());
     // Deferred, because this may be the reply to a QUIT, which the client reports next.
-    if ((this.#hasInputEnded || this.#stream || this.#bail) && this.#client.unanswered === 0)
+    if ((this.#hasInputEnded || this.#stream || this.#mustSucceed) && this.#client.unanswered === 0)
       queueMicrotask(() => this.#continueIfAnswered());
   }
 
   /** Prints a hint if a KEYS probably did not list what the user meant, a mistake that gets no error reply. */
-  #explainList(sent: Buffer, reply: Buffer): void {
-    const command = sent.toString();
-    const advice = nameOf(command) === 'KEYS' ? keysAdvice(command, reply.toString()) : undefined;
+  #explainEmptyList(command: string): void {
+    const advice = nameOf(command) === 'KEYS' ? keysAdvice(command, '[]') : undefined;
     if (advice === undefined) return;
     this.#adviceCount++;
     printNotice(advice);
   }
 
-  #print(line: Buffer): void {
+  #print(line: string): void {
     if (this.#replies.length === 0) setImmediate(() => this.#write());
-    this.#replies.push(line, newline);
+    this.#replies.push(`${printable(line)}\n`);
   }
 
   /** Writes all replies of one iteration of the event loop at once. */
   #write(): void {
-    const replies = Buffer.concat(this.#replies);
+    const replies = Buffer.from(this.#replies.join(''));
     this.#replies = [];
     if (replies.length === 0 || !this.#hasOutput || this.#output.write(replies)) return;
     // Subscriptions and MONITOR limit their own output.
@@ -248,9 +284,11 @@ class PipeRunner {
   #continueIfAnswered(): void {
     if (this.#isFinished || this.#client.unanswered > 0 || this.#stream?.running) return;
     if (this.#stream) return void (this.#hasOutput ? this.#runStream() : this.#end());
-    if (this.#bail && this.#failed) return void this.#stopAtError();
-    if (this.#unsent.length > 0) return void this.#sendUnsent();
-    if (!this.#hasInputEnded) return void this.#readMore();
+    if (this.#mustStop) return void this.#stopAtError();
+    if (this.#unsent.length > 0 || !this.#hasInputEnded) {
+      this.#sendUnsent();
+      return void this.#readMore();
+    }
     if (this.#client.lacksCommit) {
       printNotice(`the input ended in a transaction: ${rollbackAdvice}`);
       this.#failed = true;
@@ -261,8 +299,9 @@ class PipeRunner {
   /** Sends no ROLLBACK, because closing the connection has the same effect and cannot fail. */
   #stopAtError(): void {
     const rollbackNote = this.#client.lacksCommit ? '; the transaction was rolled back' : '';
+    const cause = this.#bail ? '' : ', as at any line that is no command or is a refused SELECT';
     this.#end();
-    printNotice(`stopped at the error in line ${this.#lastSentLineNumber}${rollbackNote}`);
+    printNotice(`stopped at the error in line ${this.#lastSentLineNumber}${cause}${rollbackNote}`);
   }
 
   /** Without --bail, QUIT in a transaction sets exit code 1 only if the input has ended, as existing scripts expect. */
@@ -290,10 +329,4 @@ class PipeRunner {
 /** The file status of a standard stream; undefined if it has no descriptor. */
 function statsOf(stream: Readable | Writable): Stats | undefined {
   return 'fd' in stream && typeof stream.fd === 'number' ? fstatSync(stream.fd) : undefined;
-}
-
-const failurePrefixes = [Buffer.from('ERR '), Buffer.from('UNKNOWN ')];
-
-function isFailure(line: Buffer): boolean {
-  return failurePrefixes.some((start) => line.length >= start.length && line.subarray(0, start.length).equals(start));
 }

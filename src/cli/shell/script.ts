@@ -5,21 +5,25 @@
  * newline. Users put blank lines and `# comments` between commands. No command looks like any of these, because a
  * command begins with a letter. Some old programs end lines with a bare CR, which in the protocol is part of a word.
  *
- * Each line is one command, in the syntax of the protocol. A line may look as if the user meant something else, such as
- * the single quotes of a shell or JSON over several lines. The CLI still sends it unchanged, because a program may have
- * written it on purpose, and warns the user with the number of the line.
+ * Each line is one command, in the syntax of the protocol. A line that the prompt would read differently, such as one
+ * with the single quotes of a shell or with JSON over several lines, is ambiguous, and so is refused.
  */
 import { isUtf8 } from 'node:buffer';
-import { checkedForJson } from '../../protocol/command-sets/shell.js';
-import { closingQuote, curlyQuoteWarning, InputConverter, isBlankOrComment } from './typed.js';
+import { commentRefusal } from './refusals.js';
+import { closingQuote, curlyQuoteWarning, InputConverter, isBlankOrComment, wordsOf } from './typed.js';
+
+export interface ScriptCommand {
+  readonly line: Buffer;
+  /** The reply, if the line must not be sent. */
+  readonly refusal?: string | undefined;
+}
 
 /** The byte-order mark. It can also begin a later line, where several files were joined. */
 const byteOrderMark = Buffer.from('\ufeff');
 
 /** Maximum number of per-line warnings. Further suspicious lines are only counted. */
 const maxWarnings = 10;
-/** Maximum length of a "did you mean" suggestion. A longer one is not printed. */
-const maxSuggestionChars = 200;
+const notUtf8 = 'this is not UTF-8, and is stored byte for byte; if it is text, save the script as UTF-8';
 
 export class Script {
   readonly #warn: (text: string) => void;
@@ -39,7 +43,7 @@ export class Script {
    * Yields the commands in one LF-terminated line (`isLast`: terminated by end of input). A bare CR separates commands
    * only where it cannot be data: after a comment, or in input without any LF.
    */
-  *commands(text: Buffer, isLast = false): Generator<Buffer> {
+  *commands(text: Buffer, isLast = false): Generator<ScriptCommand> {
     const splitsAtCr = hasInnerCr(text) && ((isLast && this.#lineNumber === 0) || isComment(text.toString('latin1')));
     for (const line of splitsAtCr ? splitAtCrs(text) : [text]) {
       const command = this.command(line);
@@ -48,15 +52,16 @@ export class Script {
   }
 
   /** The command in the next line; undefined for a blank line or a comment. */
-  command(line: Buffer): Buffer | undefined {
+  command(line: Buffer): ScriptCommand | undefined {
     this.#lineNumber++;
     const text = line.subarray(0, byteOrderMark.length).equals(byteOrderMark)
       ? line.subarray(byteOrderMark.length)
       : line;
     if (isBlankOrComment(text.toString('latin1', 0, 64)) && isBlankOrComment(text.toString('latin1'))) return undefined;
-    const warning = warningFor(text);
-    if (warning !== undefined && this.#warningCount++ < maxWarnings) this.#warn(`line ${this.#lineNumber}: ${warning}`);
-    return text;
+    const { refusal, warning = isUtf8(text) ? undefined : notUtf8 } = problemOf(text);
+    if (refusal === undefined && warning !== undefined && this.#warningCount++ < maxWarnings)
+      this.#warn(`line ${this.#lineNumber}: ${warning}`);
+    return { line: text, refusal };
   }
 
   /** Counts a line that the caller does not pass to `command`. */
@@ -100,42 +105,27 @@ function lineEnd(text: string, start: number): number {
   }
 }
 
-/** A warning if the user probably meant something else than the line says; otherwise undefined. */
-function warningFor(line: Buffer): string | undefined {
-  if (!isUtf8(line)) return 'this is not UTF-8, and is stored byte for byte; if it is text, save the script as UTF-8';
+function problemOf(line: Buffer): { readonly refusal?: string | undefined; readonly warning?: string | undefined } {
   if (hasInnerCr(line) && splitAtCrs(line).filter(({ length }) => length > 0).length > 1)
-    return 'a CR without LF does not end a line here, and is part of a word; save the script with LF or CR LF';
-  if (!hasSuspiciousWord(line.toString('latin1'))) return undefined;
-  const text = line.toString().trim();
-  const converter = new InputConverter((command) => checkedForJson.has(command));
-  const suggestion = converter.add(text);
-  if (converter.curly !== undefined) return curlyQuoteWarning(converter.curly);
-  // The server refuses a double quote that is not closed.
-  if (converter.firstAmbiguousOpener === undefined || converter.open === '"') return undefined;
-  if (suggestion === undefined)
-    return `${converter.open} is not closed, and the next line is another command; put the value on one line, in double quotes`;
-  const problem =
-    converter.firstAmbiguousOpener === "'"
-      ? 'single quotes are part of the value'
-      : 'a value without quotes ends at a blank';
-  return `${problem}; ${suggestion.length > maxSuggestionChars ? 'use double quotes' : `did you mean: ${suggestion}`}`;
+    return { refusal: 'ERR syntax a CR without LF does not end a line here; save the script with LF or CR LF' };
+  // Latin-1 decodes much faster than UTF-8.
+  if (!wordsOf(line.toString('latin1')).some(isSuspicious)) return {};
+  const text = line.toString().replace(/\r$/, '');
+  const converter = new InputConverter();
+  converter.add(text);
+  return {
+    refusal: commentRefusal(text) ?? quotingRefusal(converter),
+    warning: converter.curly && curlyQuoteWarning(converter.curly),
+  };
 }
 
-/** First characters that make a word suspicious. 0xe2 is the first byte of a curly quote in UTF-8. */
-const suspiciousStarts = "'[{\xe2";
-const blanks = /[ \t\r]*/y;
-const blank = /[ \t]|$/g;
+/** Whether a word needs a closer look. 0xe2 is the first byte of a curly quote in UTF-8. */
+const isSuspicious = (word: string): boolean =>
+  word[0] === '"' ? closingQuote(word, 1) < 0 : /^['[{\xe2]|#/.test(word);
 
-/** Whether any word begins with one of `suspiciousStarts`. `line` is Latin-1, which decodes much faster than UTF-8. */
-function hasSuspiciousWord(line: string): boolean {
-  for (let at = 0; ; ) {
-    blanks.lastIndex = at;
-    at += blanks.exec(line)![0].length;
-    if (at === line.length) return false;
-    if (suspiciousStarts.includes(line[at]!)) return true;
-    const end = line[at] === '"' ? closingQuote(line, at + 1) : at;
-    if (end < 0) return false;
-    blank.lastIndex = end;
-    at = blank.exec(line)!.index;
-  }
+function quotingRefusal({ firstAmbiguousOpener, open }: InputConverter): string | undefined {
+  if (firstAmbiguousOpener === "'")
+    return 'ERR syntax in a script a word cannot begin with a single quote; use double quotes: "hello" or "\'hello\'"';
+  if (open) return `ERR syntax ${open} is not closed; put the value on one line, in double quotes`;
+  return firstAmbiguousOpener && 'ERR syntax in a script a value with blanks needs double quotes: "{\\"a\\": 1}"';
 }

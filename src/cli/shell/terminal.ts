@@ -5,6 +5,8 @@
  *   It names a failed transaction, and without colours also an open one.
  * - Ctrl-D leaves when all commands have their replies. Whatever is dropped on the way out is reported.
  * - Ctrl-C drops the line, stops waiting for a reply, or ends a subscription or MONITOR (streams.ts).
+ * - After a line that is no command, or a refused SELECT, input that came ahead of the error stops until Ctrl-C drops
+ *   it. Only that key tells where a paste ends, because not every terminal marks it.
  * - A write to a table's key needs consent (bypass.ts). A line that came before the question never answers it.
  * - Ctrl-Z suspends the whole job, including npx and its shell. The shell's `fg` continues it.
  *
@@ -16,7 +18,7 @@ import type { ReadStream, WriteStream } from 'node:tty';
 import { blockMsOf } from '../../client/command-kind.js';
 import { isErrorReply } from '../../client/error-reply.js';
 import { noteCluster, withInvocation } from '../../terminal/call.js';
-import { printable } from '../../terminal/report.js';
+import { printable, visible } from '../../terminal/report.js';
 import { minViewWidth, type View, wrap } from '../display/layout.js';
 import { type Style, terminalPaint } from '../display/style.js';
 import { quoted, quoteIfAmbiguous } from '../display/words.js';
@@ -29,6 +31,7 @@ import { commandHelp, localHelp } from './help.js';
 import { History } from './history.js';
 import { completeKey } from './keys.js';
 import { resolveAlias } from './multi.js';
+import { isGarbled, mustSucceed, typedRefusal } from './refusals.js';
 import { replyLines } from './reply.js';
 import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } from './streams.js';
 import { excerptOf, intendedKindOf } from './transaction.js';
@@ -48,15 +51,6 @@ interface TerminalOptions extends ClusterClientOptions {
   readonly wholeCluster?: boolean;
 }
 
-interface QueuedCommand {
-  readonly line: string;
-  /** Whether it was pasted with control characters, and so must not run. */
-  readonly hasControls: boolean;
-}
-
-const pastedControls =
-  'ERR syntax the pasted command has a control character, so it was not sent; ' +
-  'write it as an escape in double quotes, such as "\\u001b"';
 const outOfMemory = 'ERR out-of-memory ';
 /** Words that users know from other programs, and the commands that they stand for. */
 const commandAliases: ReadonlyMap<string, string> = new Map([
@@ -76,10 +70,12 @@ export class Terminal {
   readonly #client: ClusterClient;
   readonly #history: History;
   readonly #paint = terminalPaint();
-  readonly #queue: QueuedCommand[] = [];
+  readonly #queue: string[] = [];
   /** The command that the user is typing. */
   #converter = new InputConverter();
-  #hasControls = false;
+  /** Whether an error in reply to the present command stops the input after it, and whether that is stopped. */
+  #mustSucceed = false;
+  #isStopped = false;
   #editor: LineEditor | undefined;
   /** The command that waits for its reply. */
   #command: string | undefined;
@@ -103,7 +99,7 @@ export class Terminal {
       reply: (line) => this.#onReply(line.toString()),
       note: (text) => this.#printNote(text),
       connected: () => this.#prompt(),
-      isAhead: () => this.#queue.length > 0 || this.#editor?.hasInput === true,
+      isAhead: () => this.#hasInput,
       drain: () => {},
       quit: () => this.#close(0),
       unreachable: (reason) => this.#printNote(`${reason}; the next command tries again`),
@@ -115,7 +111,7 @@ export class Terminal {
   async start(): Promise<void> {
     await this.#client.start();
     this.#editor = new LineEditor(this.#options.input, this.#options.output, this.#history.lines, {
-      line: (line, hasControls) => this.#onLine(line, hasControls),
+      line: (line) => this.#onLine(line),
       interrupt: () => this.#onInterrupt(),
       suspend: () => this.#suspend(),
       end: () => this.#onEnd(),
@@ -171,8 +167,12 @@ export class Terminal {
     if (this.#converter.open) yield `the last command was not sent, because its ${this.#converter.open} is not closed`;
   }
 
+  get #hasInput(): boolean {
+    return this.#queue.length > 0 || this.#converter.open !== undefined || this.#editor?.hasInput === true;
+  }
+
   get #unsentNote(): string {
-    const first = excerptOf(Buffer.from(this.#queue[0]!.line));
+    const first = excerptOf(Buffer.from(this.#queue[0]!));
     return `dropped ${countOf(this.#queue.length)} that had not been sent, from: ${first}`;
   }
 
@@ -195,10 +195,11 @@ export class Terminal {
     if (this.#command !== undefined || this.#isClosing) return;
     const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
     const { inTransaction, hasFailedTransaction } = this.#client;
-    const text = `${hasFailedTransaction ? '(failed)' : ''}${database}${this.#converter.open ?? ''}>`;
+    const state = this.#isStopped ? '(stopped)' : hasFailedTransaction ? '(failed)' : '';
+    const text = `${state}${database}${this.#converter.open ?? ''}>`;
     const painted = this.#paint(this.#state.style, text);
     // The mark stands in for the colour. It leaves the scrollback, so that a transcript is the same either way.
-    const mark = inTransaction && !hasFailedTransaction && painted === text ? '(tx)' : '';
+    const mark = inTransaction && state === '' && painted === text ? '(tx)' : '';
     this.#editor?.prompt(`${mark}${painted} `, `${painted} `);
   }
 
@@ -210,12 +211,11 @@ export class Terminal {
 
   /** Like `note`, but wraps the text. */
   #printNote(text: string): void {
-    this.#print(wrap(`(${printable(text)})`, this.#view.width));
+    this.#print(wrap(`(${visible(text)})`, this.#view.width));
   }
 
-  #onLine(line: string, hasControls: boolean): void {
+  #onLine(line: string): void {
     if (this.#held?.isAsking && this.#takeAnswer(line)) return;
-    this.#hasControls ||= hasControls;
     const { history } = this.#editor!;
     const isFirstLine = this.#converter.open === undefined;
     const command = this.#converter.add(line);
@@ -226,21 +226,20 @@ export class Terminal {
       return;
     }
     if (!isFirstLine) history[0] = command;
-    // A recalled command would run with U+FFFD in place of its control characters.
-    if (this.#hasControls) history.shift();
+    // It would only be refused again.
+    if (isGarbled(command)) history.shift();
     else this.#history.add(isFirstLine ? line : command);
     const { curly } = this.#converter;
     this.#converter = new InputConverter();
     if (curly !== undefined) this.#editor!.print([`(${curlyQuoteWarning(curly)})`]);
-    if (!isBlankOrComment(command)) this.#queue.push({ line: command, hasControls: this.#hasControls });
-    this.#hasControls = false;
+    if (!isBlankOrComment(command)) this.#queue.push(command);
     this.#next();
   }
 
   /** Sends the next command of the queue. If there is none, shows the prompt or leaves. */
   #next(): void {
-    while (this.#command === undefined && !this.#isClosing) {
-      const { line, hasControls } = this.#queue.shift() ?? {};
+    while (this.#command === undefined && !this.#isClosing && !this.#isStopped) {
+      const line = this.#queue.shift();
       if (line === undefined) break;
       const command = commandAliases.get(line.trim().toLowerCase()) ?? line;
       if (this.#runLocalCommand(command)) continue;
@@ -249,7 +248,10 @@ export class Terminal {
       if (blockMsOf(bytes) > 2 * blockedNoteMs)
         this.#blockedNoteTimer = setTimeout(() => this.#printNote('waiting; Ctrl-C ends the wait'), blockedNoteMs);
       const stream = streamCommandIn(bytes);
-      if (hasControls) this.#client.refuse(pastedControls, bytes);
+      const refusal = typedRefusal(command);
+      this.#mustSucceed = refusal !== undefined || mustSucceed(bytes);
+      // Deferred, so that the reply sees the rest of a paste that arrived with this line.
+      if (refusal !== undefined) queueMicrotask(() => this.#client.refuse(refusal, bytes));
       else if (stream) void this.#runStream(stream);
       else void this.#sendOrAsk(command, bytes);
     }
@@ -333,6 +335,8 @@ export class Terminal {
     const advice = adviceFor(command, reply);
     if (advice !== undefined) this.#printNote(advice);
     if (this.#client.inTransaction && isErrorReply(reply)) this.#printNote(rollbackAdvice(reply));
+    this.#isStopped = this.#mustSucceed && isErrorReply(reply) && this.#hasInput;
+    if (this.#isStopped) this.#printNote('the input after this line does not run; Ctrl-C drops it');
     this.#command = undefined;
     // Deferred, because after the reply to QUIT the terminal closes and must not show another prompt.
     queueMicrotask(() => this.#next());
@@ -370,9 +374,9 @@ export class Terminal {
       return;
     }
     const editor = this.#editor!;
-    const isIdle = this.#command === undefined && this.#converter.open === undefined && editor.line === '';
+    const isIdle = this.#command === undefined && !this.#isStopped && !this.#hasInput;
     this.#converter = new InputConverter();
-    this.#hasControls = false;
+    this.#isStopped = false;
     editor.drop('^C');
     if (this.#queue.length > 0) this.#printNote(this.#unsentNote);
     this.#queue.length = 0;

@@ -59,6 +59,17 @@ export function closingQuote(text: string, from: number): number {
   return at;
 }
 
+/** The words in a line of the protocol, with their quotes. A quote that is not closed takes the rest of the line. */
+export function wordsOf(line: string): string[] {
+  const words: string[] = [];
+  const wordPattern = /"|[^ \t]+/g;
+  for (let found = wordPattern.exec(line); found; found = wordPattern.exec(line)) {
+    if (found[0] === '"') wordPattern.lastIndex = closingQuote(line, found.index + 1) + 1 || line.length;
+    words.push(line.slice(found.index, wordPattern.lastIndex));
+  }
+  return words;
+}
+
 /** The name and arguments in a line of the protocol; undefined if a quoted one is malformed. */
 export function argsOf(line: Buffer): Buffer[] | undefined {
   const text = line.toString('latin1').replace(/\r$/, '');
@@ -104,12 +115,6 @@ export class InputConverter {
   /** The present input line, and the position in it. */
   #text = '';
   #at = 0;
-  readonly #takesValues: (command: string) => boolean;
-
-  /** `takesValues` says whether a command, named in lower case, gets bracket matching for its values. */
-  constructor(takesValues = (command: string) => valueCommands.has(command)) {
-    this.#takesValues = takesValues;
-  }
 
   /** Reads a line, which continues the last one if that left a word open. Returns the command once it is complete. */
   add(text: string): string | undefined {
@@ -161,7 +166,7 @@ export class InputConverter {
   get #isValue(): boolean {
     const command = this.#words[0] !== 'seq' ? 0 : this.#words[2] === 'from' ? 4 : 2;
     const name = this.#words[command];
-    return this.#takesValues(name ?? '') && this.#words.length > command + 1;
+    return valueCommands.has(name ?? '') && this.#words.length > command + 1;
   }
 
   /** Reads the text that matches the pattern at the present position; returns an empty text if there is no match. */

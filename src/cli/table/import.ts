@@ -1,5 +1,5 @@
 /** Runs `distributed table import` and `put`. */
-import { text as readAll } from 'node:stream/consumers';
+import { isUtf8 } from 'node:buffer';
 import { pathToFileURL } from 'node:url';
 import type { Engine } from '../../client/core/engine.js';
 import { textCodec } from '../../client/db/codecs.js';
@@ -12,6 +12,7 @@ import { existsReason } from '../../client/tables/load-plan.js';
 import { definitionOf, type OpenDefinition, storedCatalog, storedIndexes } from '../../client/tables/open.js';
 import { describeIndex, notBuilt, shellWord } from '../../client/tables/problems.js';
 import { validated } from '../../client/tables/schema/records.js';
+import { readInput } from '../../terminal/input.js';
 import { CliError, printable, printNotice } from '../../terminal/report.js';
 import { describeLoad, describeRefusal } from '../../transfer/import-tables.js';
 import { BadObject } from '../../transfer/json-objects.js';
@@ -19,6 +20,7 @@ import { newScratch } from '../../transfer/scratch.js';
 import { interruptible, pluralize, withProgress } from '../../transfer/streams.js';
 import { print } from '../verbs/output.js';
 import { type Column, columnIn, columnsOf, declaredColumns, typedHeadingOf } from './columns.js';
+import { maxRowBytes } from './csv.js';
 import { jsonLine } from './export.js';
 import type { TableFlags } from './flags.js';
 import { jsonRow, rowsOf } from './rows.js';
@@ -26,8 +28,14 @@ import { usesSchema, Validation } from './validation.js';
 
 const sampleRecords = 100;
 
+async function readRecord(): Promise<string> {
+  const bytes = await readInput(maxRowBytes, 'which no record is; "distributed table import" reads many');
+  if (!isUtf8(bytes)) throw new CliError('the input is not UTF-8; save it as UTF-8', 2);
+  return new TextDecoder().decode(bytes);
+}
+
 export async function put(engine: Engine, flags: TableFlags, name: string, json?: string): Promise<number> {
-  const source = json ?? (process.stdin.isTTY ? '' : await readAll(process.stdin));
+  const source = json ?? (process.stdin.isTTY ? '' : await readRecord());
   const fields = objectIn(source);
   if (!fields && source.trim() !== '')
     throw new CliError(`put needs a JSON object, with double quotes around names and text: '{"id":"1"}'`, 2);

@@ -75,8 +75,6 @@ function prefixToDelete(text: string, previous: string | undefined): string {
   if (previous !== undefined) throw new InvalidArgumentError('Run del once for each prefix.');
   // An empty shell variable makes the next flag look like the prefix.
   if (text === '--yes' || text === '--json') throw new InvalidArgumentError('The prefix is missing.');
-  // Node.js has replaced invalid UTF-8 with U+FFFD, so the prefix would match other keys.
-  if (text.includes('\ufffd')) throw new InvalidArgumentError('It is not UTF-8; use deletePrefix of the client.');
   return text;
 }
 

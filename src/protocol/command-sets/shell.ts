@@ -34,20 +34,3 @@ export const subscriptionCommands = new CommandSet(
 
 /** Commands that take a password, a setting that may be one, or another command. */
 export const takingPasswords = new CommandSet('auth', 'acl', 'command', 'config', 'hello', 'migrate', 'seq');
-
-/** Checked for unquoted JSON in a script. Fewer than on a terminal, as scripts may depend on the exact warnings. */
-export const checkedForJson = new CommandSet(
-  'set',
-  'cas',
-  'lpush',
-  'lpushx',
-  'rpush',
-  'rpushx',
-  'lset',
-  'hset',
-  'hsetnx',
-  'hmset',
-  'sadd',
-  'xadd',
-  'zadd',
-);
