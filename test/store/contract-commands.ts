@@ -252,6 +252,14 @@ function constantTests(make: MakeHarness): void {
     expect(send('HELP nonsense')).toEqual(['ERR syntax unknown command "nonsense"; HELP lists the commands']);
   });
 
+  test('PING replies with its argument, in order, also in a transaction', () => {
+    const send = session(make);
+    const text = String.raw`"a b\n\udcff"`;
+    const replies = send(`PING ${text}`, 'SET a 1', 'PING ""', 'GET a', 'PING b', 'BEGIN', 'PING c', 'ROLLBACK');
+    expect(replies).toEqual([text, 'OK', '""', '"1"', '"b"', 'OK', '"c"', 'OK']);
+    expect(send('SET a 2', `PING ${'x'.repeat(1_048_577)}`)[1]).toMatch(/^ERR too-large /);
+  });
+
   test('STATUS, MEMBERS and QUIT are answered by the node', () => {
     const h = make();
     const c = h.open();

@@ -220,9 +220,9 @@ function lineTests(make: MakeHarness): void {
   test('a wrong number of arguments is answered with the usage, whatever the arguments are', () => {
     const usage = (text: string) => `ERR syntax usage: ${text}\n`;
     const input =
-      'PING x\nSET\nSET a\nSET a b NX EX 5 c d e\nGET\nGET a STALE b\nDEL\nEXISTS\nMGET\nINCR\nINCR a 1 PX 2 3\nCAS a b\nCAS a b c d\nTTL\nTTL a b\nPTTL\nPERSIST\nPERSIST a b\n';
+      'PING x y\nSET\nSET a\nSET a b NX EX 5 c d e\nGET\nGET a STALE b\nDEL\nEXISTS\nMGET\nINCR\nINCR a 1 PX 2 3\nCAS a b\nCAS a b c d\nTTL\nTTL a b\nPTTL\nPERSIST\nPERSIST a b\n';
     const replies = [
-      'PING',
+      'PING [text]',
       ...Array(3).fill('SET key value [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]'),
       'GET key [STALE]',
       'GET key [STALE]',

@@ -81,7 +81,7 @@ function snapshotTests(make: MakeHarness): void {
 
   test('commands in a transaction are answered at once, without a log entry or a read batch', () => {
     const { h, t } = pair(make);
-    h.feed(t, 'SET a 1\nGET a\nPING\nfoo\nINCR n\nHELP PING\n');
+    h.feed(t, 'SET a 1\nGET a\nPING\nfoo\nINCR n\nHELP ROLLBACK\n');
     h.ingest();
     expect(h.take(t).split('\n')).toHaveLength(7);
     expect(h.store.openCommands + h.store.gatheredReads).toBe(0);
@@ -250,8 +250,8 @@ function commandTests(make: MakeHarness): void {
 
   test('STATUS, MEMBERS and HELP work inside a transaction and leave it open', () => {
     const { h, t } = pair(make);
-    expect(h.send(t, 'SET a 1\nSTATUS\nMEMBERS\nHELP PING\nGET a\nCOMMIT\n')).toBe(
-      'OK\nCONTROL 14\nCONTROL 15\n["PING","Replies PONG, from this node alone.","Replies: PONG"]\n"1"\nOK\n',
+    expect(h.send(t, 'SET a 1\nSTATUS\nMEMBERS\nHELP ROLLBACK\nGET a\nCOMMIT\n')).toBe(
+      'OK\nCONTROL 14\nCONTROL 15\n["ROLLBACK","Discards the transaction.","Replies: OK"]\n"1"\nOK\n',
     );
   });
 
@@ -364,11 +364,11 @@ function endTests(make: MakeHarness): void {
     expect(h.store.stats().transactions).toBe(1);
     h.store.rollBackIdle(1_001);
     expect(h.store.stats().transactions).toBe(0);
-    expect(h.send(t, 'GET a\nSET a 3\nKEYS\nCOUNT\nBEGIN\nSET a\nfoo\nPING\nSTATUS\nHELP PING\n')).toBe(
+    expect(h.send(t, 'GET a\nSET a 3\nKEYS\nCOUNT\nBEGIN\nSET a\nfoo\nPING\nSTATUS\nHELP ROLLBACK\n')).toBe(
       expired.repeat(5) +
         'ERR syntax usage: SET key value [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]\n' +
         'ERR syntax unknown command "foo"; HELP lists the commands\n' +
-        'PONG\nCONTROL 14\n["PING","Replies PONG, from this node alone.","Replies: PONG"]\n',
+        'PONG\nCONTROL 14\n["ROLLBACK","Discards the transaction.","Replies: OK"]\n',
     );
     expect(h.send(t, 'COMMIT\nGET a\nCOMMIT\n')).toBe(`${expired}"1"\nERR no-transaction "COMMIT" without BEGIN\n`);
   });

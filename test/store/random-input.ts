@@ -137,7 +137,7 @@ export class RandomInput {
       () =>
         this.sequenced(dice.of('COMMIT', 'COMMIT', 'commit', `CAS ${key} ${value} 1`, `DEL ${this.keys()}`, 'GET a')),
       () => this.list(),
-      () => dice.of('PING', 'COUNT', 'HELP', 'HELP get', 'STATUS', 'MEMBERS'),
+      () => dice.of('PING', 'PING "a\\tb"', 'COUNT', 'HELP', 'HELP get', 'STATUS', 'MEMBERS'),
     );
     return make();
   }

@@ -7,6 +7,7 @@
 
 import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../base/format.js';
 import { latin1View } from '../../../base/latin1.js';
+import { quote } from '../../../base/quote.js';
 import { type Command, CommandClass, usageError } from '../../../protocol/commands.js';
 import { type DatabaseMode, hasDatabaseMark, storedKey } from '../../../protocol/databases.js';
 import { isSessionNumber } from '../../session-record.js';
@@ -393,7 +394,7 @@ export class Front {
     const { args } = this;
     switch (command.name) {
       case 'PING':
-        return this.replyConstant(connection, this.parts.texts.fixed.pong);
+        return this.ping(connection);
       case 'HELP':
         return this.help(connection);
       case 'GET':
@@ -417,6 +418,12 @@ export class Front {
       default:
         return controlCommands.has(command.name) ? this.control(connection, command) : this.write(connection, command);
     }
+  }
+
+  private ping(connection: Connection): boolean {
+    const { texts, limits } = this.parts;
+    if (this.args.length === 1) return this.replyConstant(connection, texts.fixed.pong);
+    return this.replyConstant(connection, this.tooLong('valueTooLong', limits.maxValue, 1) ?? quote(this.args[1]!));
   }
 
   private help(connection: Connection): boolean {
