@@ -6,9 +6,17 @@ import { F_STORED_KEYS, OWN } from '../layout';
 
 /** Flag in `Connection.database`: the connection has sent a command whose meaning changes with databases enabled. */
 const USED_RESERVED_PREFIX: u8 = 128;
+/** Flag in `Connection.database`: the last SELECT was refused, so the host must see the next one. */
+export const SELECT_REFUSED: u8 = 64;
 
-export function setDatabase(slot: u32, database: u32): void {
-  conn(slot).database = (conn(slot).database & USED_RESERVED_PREFIX) | (<u8>database);
+export function setDatabase(slot: u32, database: u32, wasRefused: bool): void {
+  const c = conn(slot);
+  c.database = (c.database & USED_RESERVED_PREFIX) | (<u8>database) | (wasRefused ? SELECT_REFUSED : 0);
+}
+
+/** Whether SELECT 0 would change nothing. */
+export function hasSelectedZero(c: Connection): bool {
+  return (c.database & ~USED_RESERVED_PREFIX) == 0;
 }
 
 /**
@@ -23,7 +31,7 @@ export function markReservedPrefixUsed(c: Connection): void {
 }
 
 export function selectedDb(c: Connection): u32 {
-  return c.database & ~USED_RESERVED_PREFIX;
+  return c.database & ~(USED_RESERVED_PREFIX | SELECT_REFUSED);
 }
 
 /** Returns the lowest stored key of the connection's database, which is just the database prefix. */

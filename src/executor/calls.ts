@@ -7,7 +7,7 @@ import type { Script } from '../commands/scripts/run.js';
 import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
 import { callsByDigest } from '../protocol/command-sets/execution.js';
 import { type ArgStream, PackedArgs } from '../store/packed-args.js';
-import { firstArgs, type Submitted } from './client.js';
+import { type Client, firstArgs, type Submitted } from './client.js';
 import { scriptIn } from './long/bulk.js';
 import { type Call, partsOf } from './request.js';
 import type { Part } from './run-request.js';
@@ -55,6 +55,15 @@ export function recordSource(sources: Map<string, string>, args: Args, part: Par
 export function leadingArgsOf(name: string, stream: ArgStream, length: number): Args {
   const source = commandNamed(name)!.needs === 'script' ? stream.take(1) : [];
   return [name, ...source, ...stream.take(Math.min(length, firstArgs) - 1 - source.length, maxArgPrefixBytes)];
+}
+
+/** The error for a FLUSHDB that would empty another database than the client has asked for. */
+export function flushRefusal(client: Pick<Client, 'database' | 'wasSelectRefused'>, [name]: Args): Failure | undefined {
+  if (!client.wasSelectRefused || commandNamed(name!)!.name !== 'flushdb') return undefined;
+  const problem = `FLUSHDB would empty database ${client.database}, because this connection's SELECT was refused`;
+  return new Failure(
+    `ERR ${problem}; remove the database number from the URL, or send SELECT ${client.database} first`,
+  );
 }
 
 /** Builds the call for a request other than EXEC, or returns a Failure if it is invalid. */

@@ -16,6 +16,8 @@ export interface Client {
   readonly protocol: Protocol;
   identity: Identity;
   database: number;
+  /** The last SELECT was refused. ioredis ignores that, and takes `database` for the one that it asked for. */
+  wasSelectRefused: boolean;
   name: string;
   /** Set by CLIENT SETINFO. */
   libraryName: string;
@@ -91,6 +93,7 @@ export function newClient(id: number, remote: string, since: number, protocol: P
     protocol,
     identity,
     database: 0,
+    wasSelectRefused: false,
     name: '',
     libraryName: '',
     libraryVersion: '',

@@ -14,7 +14,7 @@ import { isNamed } from '../protocol/command-sets/command-set.js';
 import { functionCalls } from '../protocol/command-sets/execution.js';
 import { isExecutable } from '../protocol/redis-row.js';
 import { ListedArgs, PackedArgs, takeInSlices } from '../store/packed-args.js';
-import { type Args, leadingArgsOf, partOf, recordSource } from './calls.js';
+import { type Args, flushRefusal, leadingArgsOf, partOf, recordSource } from './calls.js';
 import type { Client, Submitted } from './client.js';
 import { type Bulk, queuedLength } from './long/bulk.js';
 import { isMessage } from './messages.js';
@@ -45,8 +45,8 @@ export interface Exec {
    * if its reply comes from `call`.
    */
   readonly places: readonly ReplySlot[];
-  /** The selected database after the EXEC. */
-  readonly database: number;
+  /** The client's state after the EXEC. Undefined for a pipelined transaction, which has no SELECT. */
+  readonly selection?: Pick<Client, 'database' | 'wasSelectRefused'>;
 }
 
 export type ReplySlot = Args | Status | Failure | number | undefined;
@@ -79,7 +79,7 @@ export function pipelinedExecOf(request: Submitted, scripts: Scripts, database: 
     if (part) parts.push(part);
     places.push(part ? undefined : command);
   }
-  return { call: parts.length > 0 ? { program: { parts }, database } : undefined, places, database };
+  return { call: parts.length > 0 ? { program: { parts }, database } : undefined, places };
 }
 
 /** Splits an EXEC's queued commands into program parts, and records where each reply comes from. */
@@ -99,7 +99,7 @@ class ExecPlan {
   }
 
   /**
-   * Adds a command. `selectedDatabase` is its database, or a SELECT error. Returns the work done, counted in arguments.
+   * Adds a command. `selectedDatabase` is its database, or its refusal. Returns the work done, counted in arguments.
    */
   add(command: Args, length: number, selectedDatabase: number | Failure, scripts: Scripts): number {
     this.#hasNewLibraries ||= changesLibraries(command);
@@ -129,7 +129,7 @@ export async function execOf(
   executor: Dependencies,
   pause: Pause,
 ): Promise<Exec> {
-  let { database } = client;
+  const selection = { database: client.database, wasSelectRefused: client.wasSelectRefused };
   const stream = packed ? new PackedArgs(packed.blocks) : new ListedArgs(args);
   const watched = await parseWatched(stream.take(2)[1]!, pause);
   const plan = new ExecPlan(packed);
@@ -144,16 +144,19 @@ export async function execOf(
       command = leadingArgsOf(command[0]!, stream, length);
       stream.skip(length - command.length);
     }
-    const selectedDatabase =
-      commandNamed(command[0]!)!.name === 'select' ? await resolveSelect(command, client, executor) : database;
-    if (typeof selectedDatabase === 'number') database = selectedDatabase;
+    const isSelect = commandNamed(command[0]!)!.name === 'select';
+    const selectedDatabase = isSelect
+      ? await resolveSelect(command, client, executor)
+      : (flushRefusal(selection, command) ?? selection.database);
+    if (isSelect) selection.wasSelectRefused = selectedDatabase instanceof Failure;
+    if (typeof selectedDatabase === 'number') selection.database = selectedDatabase;
     argsSincePause += plan.add(command, length, selectedDatabase, executor.scripts);
     if (argsSincePause < argsPerSlice) continue;
     await pause();
     argsSincePause = 0;
   }
   const call = { program: { parts }, database: client.database, watched, bulk };
-  return { call: parts.length + watched.count > 0 ? call : undefined, places, database };
+  return { call: parts.length + watched.count > 0 ? call : undefined, places, selection };
 }
 
 /** Library changes run after the other commands of their EXEC, so a later FCALL would run the old code. */

@@ -107,7 +107,7 @@ export type KernelExports = {
   watchWork(): number;
   readChannel(): void;
   usedReservedPrefix(slot: number): number;
-  setDatabase(slot: number, database: number): void;
+  setDatabase(slot: number, database: number, wasRefused: number): void;
   setDatabaseMode(mode: number): void;
   waitsAtGate(slot: number): number;
   countReplay(bytes: number): void;

@@ -36,6 +36,7 @@ const handlers: Readonly<Record<string, Handler>> = {
     await node.pubsub.forget(client);
     node.tracking.forget(client);
     client.database = 0;
+    client.wasSelectRefused = false;
     client.name = '';
     client.identity = anonymousIdentity;
     client.version = 2;
