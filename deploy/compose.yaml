@@ -70,6 +70,8 @@ services:
     cap_drop: [ALL]
     security_opt: ['no-new-privileges:true']
     depends_on: [node-1, node-2, node-3]
+    # Every address of its container, for the other containers and the published port.
+    environment: { DISTRIBUTED_PROXY_HOST: 0.0.0.0 }
     ports: ['127.0.0.1:6379:6379']
     volumes: ['./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro']
 

@@ -73,6 +73,7 @@ interface Compose {
 
 interface ComposeService {
   readonly command: readonly string[];
+  readonly environment?: Readonly<Record<string, string>>;
   readonly healthcheck: { readonly test: readonly string[] };
   readonly secrets: readonly { readonly source: string }[];
   readonly volumes: readonly { readonly source: string; readonly target: string }[];
@@ -167,6 +168,7 @@ describe('deploy/', () => {
     expect(await shell(cli, { ...place, env: { ...place.env, ...login } }, 'SET app:a b\n')).toBe('OK\n');
 
     expect(compose.services.proxy!.volumes[0]!.source).toBe(join(place.cwd, 'deploy/haproxy.cfg'));
+    expect(compose.services.proxy!.environment).toEqual({ DISTRIBUTED_PROXY_HOST: '0.0.0.0' });
     const port = await freePort();
     const backends = names.map((_, at) => ({ address: `${addressOf(at)}:${ports[0]}`, httpPort: ports[1]! }));
     containers.push(await startProxy(folder, port, backends));

@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { faults, started } from '../redis/failover/documented.js';
 import { Cluster, freePort, runProgram, until } from '../support/cluster.js';
+import { networkOf, ownNetwork } from '../support/containers.js';
 import { LineClient } from '../support/line-client.js';
 import { root } from '../support/sources.js';
 import { idOf, preferredLeader, startProxy } from './haproxy.js';
@@ -37,6 +38,24 @@ it('sends new connections to the leader, and keeps open ones when another node l
   });
   expect(await idOf(client)).toBe(id);
   client.close();
+});
+
+it.each([
+  [undefined, '127.0.0.1'],
+  ['', '127.0.0.1'],
+  ['0.0.0.0', '0.0.0.0'],
+])('with DISTRIBUTED_PROXY_HOST=%s, both listeners are on %s', async (variable, host) => {
+  const backends = [1, 2, 3].map((id) => ({ address: `127.0.0.1:${8079 + id}`, httpPort: 9091 }));
+  const env = { DISTRIBUTED_PROXY_HOST: variable, DISTRIBUTED_REST_PORT: '8079' };
+  const withoutNames = (config: string) => config.replace(/"node-\d:/g, '"127.0.0.2:');
+  const other = await startProxy(cluster.directory, 6379, backends, withoutNames, { within: ownNetwork(), env });
+  onTestFinished(async () => void (await other.kill()));
+  const [command, ...args] = [...networkOf(other.child.pid!), 'ss', '-Hltn'];
+  const listeners = await until('it listens', 30_000, async () => {
+    const found = (await promisify(execFile)(command!, args)).stdout.match(/\S+:(6379|8079)\b/g);
+    return found?.length === 2 && found.sort();
+  });
+  expect(listeners).toEqual([`${host}:6379`, `${host}:8079`]);
 });
 
 /** Another proxy, which knows the nodes by a name from /etc/hosts. Returns a function that waits until it serves. */

@@ -16,17 +16,18 @@ export async function startProxy(
   port: number,
   nodes: readonly Backend[],
   edit = (config: string) => config,
+  { within = [], env }: { within?: readonly string[]; env?: NodeJS.ProcessEnv } = {},
 ): Promise<Process> {
   const config = edit(read('deploy/haproxy.cfg'))
-    .replace('bind :6379', `bind 127.0.0.1:${port}`)
+    .replace(':6379', `:${port}`)
     // No name is left to look up, and the test holds this UDP port.
     .replace('parse-resolv-conf', `nameserver unused 127.0.0.1:${await freePort()}`)
     .replace(/node-(\d):8080 port 9091/g, (_, id) => `${nodes[id - 1]!.address} port ${nodes[id - 1]!.httpPort}`);
   writeFileSync(join(folder, 'haproxy.cfg'), config);
   // With -dW a warning about the configuration is an error.
-  return new Process(['haproxy', '-db', '-dW', '-f', 'haproxy.cfg'], {
+  return new Process([...within, 'haproxy', '-db', '-dW', '-f', 'haproxy.cfg'], {
     cwd: folder,
-    env: { PATH: pathWith('/usr/sbin') },
+    env: { ...env, PATH: pathWith('/usr/sbin') },
   });
 }
 
