@@ -3,8 +3,9 @@
  * (src/protocol/cluster.ts).
  *
  * Other nodes may ask for the status, and to join: by their certificate, or unauthenticated if nodes need no
- * certificates. All else needs the permission to administer, which any client proves in the same way: by its
- * certificate, by a login in the request, or because `default` has it.
+ * certificates. The leader decides whether a node without a certificate needs an invitation. All else needs the
+ * permission to administer, which any client proves in the same way: by its certificate, by a login in the request, or
+ * because `default` has it.
  */
 
 import type { NodeOptions } from '../../config/options.js';
@@ -27,7 +28,7 @@ interface Dependencies {
   readonly logins: Logins;
   readonly options: NodeOptions;
   readonly replica: ReplicaApi;
-  answerRequest(line: string, answer: (line: string) => void): void;
+  answerRequest(line: string, answer: (line: string) => void, isCertified?: boolean): void;
   statusReply(): string;
 }
 
@@ -46,15 +47,15 @@ function tryDecodeUri(text: string): string | undefined {
   }
 }
 
-/** Whether the caller may be another node. Certificates from an external CA do not distinguish nodes from clients. */
-function mayBeNode(node: Dependencies, encryption: Encryption | undefined, { request }: ClusterRequest): boolean {
-  const isPeerRequest = request === 'status' || request === 'join';
-  if (!node.env.network.tls?.isRequired) return isPeerRequest;
+const isPeerRequest = ({ request }: ClusterRequest): boolean => request === 'status' || request === 'join';
+
+/** Whether the certificate may be a node's. Those from an external CA do not distinguish nodes from clients. */
+function hasNodeCertificate(encryption: Encryption | undefined, request: ClusterRequest): boolean {
   if (!encryption?.certificate?.isOfNodes) return false;
   const { uris } = encryption.certificate;
   return (
     uris.some((uri) => uri.startsWith(NODE_PREFIX)) ||
-    (isPeerRequest && !uris.some((uri) => uri.startsWith(OWN_PREFIX)))
+    (isPeerRequest(request) && !uris.some((uri) => uri.startsWith(OWN_PREFIX)))
   );
 }
 
@@ -93,9 +94,11 @@ export async function answerClient(
     return;
   }
   const { login, ...plain } = request;
-  const needsNoUser = (): boolean => node.replica.users.isOpen || mayBeNode(node, socket.encryption, plain);
+  const isCertified = hasNodeCertificate(socket.encryption, plain);
+  const mayBeNode = node.env.network.tls?.isRequired ? isCertified : isPeerRequest(plain);
+  const needsNoUser = (): boolean => node.replica.users.isOpen || mayBeNode;
   if (needsNoUser() && !takesConnection(plain)) {
-    node.answerRequest(line, answer);
+    node.answerRequest(line, answer, isCertified);
     return;
   }
   const identity = await identify(node, socket, login);

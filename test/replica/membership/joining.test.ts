@@ -17,6 +17,20 @@ import {
 } from '../../support/sim-clusters.js';
 
 describe('joining', () => {
+  it.each([
+    'off',
+    'resetkeys ~public:*',
+  ])('a cluster whose default user is "%s" admits only invited ids', async (rules) => {
+    const cluster = await three('closed');
+    const [stranger, admin] = [cluster.node(4), cluster.localClient(cluster.node(1))];
+    await change(cluster, { request: 'add', id: 5, address: 'node5:8080' });
+    expect(await admin.ask(`ACL SETUSER default ${rules}`)).toBe('OK');
+    cluster.start(stranger, joining(1, 2, 3));
+    cluster.start(cluster.node(5), joining(2));
+    await voters(cluster, [1, 2, 3, 5]);
+    expect(stranger.failure).toMatch(/demands a login.*distributed cluster add 4 node4:8080/);
+  });
+
   it('two nodes that join under load become voters within 5 s, and no request fails', async () => {
     const cluster = await alone('join');
     const load = new Load(cluster, [1]);
