@@ -72,7 +72,7 @@ export class Connection {
   commands: u32;
   /** Size of the longest write since the connection was last idle. */
   longestWrite: u32;
-  /** RESP: inline storage for `request`. */
+  /** Inline storage for `request` with RESP, and for `failure` with the line protocol. */
   requestStorage: v128;
   /** Requests answered so far, modulo 2^32. */
   answered: u32;
@@ -89,6 +89,14 @@ export class Connection {
 
   get request(): PartialRequest {
     return changetype<PartialRequest>(changetype<usize>(this) + offsetof<Connection>('requestStorage'));
+  }
+
+  /** Line protocol: the first error of the transaction (txn/failure.ts), or 0. */
+  get failure(): u32 {
+    return load<u32>(changetype<usize>(this), offsetof<Connection>('requestStorage'));
+  }
+  set failure(block: u32) {
+    store<u32>(changetype<usize>(this), block, offsetof<Connection>('requestStorage'));
   }
 
   // The addresses of the lists' fields, for lists.ts.
@@ -170,6 +178,8 @@ export namespace Flag {
   export const GUARDED: u32 = 67108864;
   /** The transaction was rolled back because the permissions of the user have changed. EXPIRED is set too. */
   export const REVOKED: u32 = 134217728;
+  /** The last BEGIN has not succeeded, and no COMMIT or ROLLBACK has followed. EXPIRED is set too. */
+  export const NOT_BEGUN: u32 = 268435456;
   /** The host is executing a run of the connection's commands (redis/runs.ts). CONTROL is set too. */
   export const IN_RUN: u32 = 536870912;
   /** The client has sent REPLIES RAW (line/json.ts). */

@@ -111,6 +111,10 @@ export function helpLength(): u32 {
   return blob.helpLength;
 }
 
+export function commandWithCode(code: u32): Command {
+  return changetype<Command>(COMMANDS + (code - 1) * COMMAND_BYTES);
+}
+
 function messageEntry(id: u32): TextEntry {
   return changetype<TextEntry>(COMMANDS + blob.commandCount * COMMAND_BYTES + (id << 3));
 }
@@ -152,7 +156,7 @@ export function textsInit(): void {
   check(blob.bytes <= TEXT_SIZE, FAIL_TEXTS);
   memory.fill(OWN + F_NAMES, 0, (NAMES_MASK + 1) << 4);
   for (let i: u32 = 0; i < commandCount; i++) {
-    const command = changetype<Command>(COMMANDS + i * COMMAND_BYTES);
+    const command = commandWithCode(i + 1);
     check(command.code == i + 1, FAIL_TEXTS);
     const name = command.letters;
     let slot = homeBucket(name);

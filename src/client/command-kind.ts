@@ -12,6 +12,7 @@ import { lineCommands } from '../protocol/line-commands.js';
  * - `constant`: the node answers by itself, without the data.
  * - `begin`: BEGIN, also a mistyped one such as `BEGIN TRANSACTION` or `BEGIN;`. The node refuses that, but the lines
  *   after it are still meant for a transaction.
+ * - `commit`: COMMIT, with any arguments. If the node cannot parse them, the transaction stays open.
  * - The other kinds are the commands of the same name.
  */
 export type CommandKind = 'write' | 'read' | 'constant' | 'begin' | 'commit' | 'rollback' | 'quit';
@@ -74,36 +75,13 @@ function unquoted(arg: string): string {
 
 const nameOf = (line: Uint8Array): string | undefined => firstArgs(line, 1)[0];
 
-/**
- * Whether a line is `[SEQ n [FROM m] [ORDERED]] COMMIT [IFVALUE key value] [WITH write…]`. Any other COMMIT is a
- * usage error.
- */
-function isCommit(line: Uint8Array): boolean {
-  const args = firstArgs(line, 8);
-  let at = args[0] !== 'SEQ' ? 0 : args[2] === 'FROM' ? 4 : 2;
-  if (at > 0 && args[at] === 'ORDERED') at++;
-  if (args[at] !== 'COMMIT') return false;
-  const end = at + (args[at + 1] === 'IFVALUE' ? 4 : 1);
-  const starts = argStarts(line, end + 2);
-  return starts.length === end || (starts.length > end + 1 && nameOf(line.subarray(starts[end])) === 'WITH');
+/** The name of the line's command, which may follow `SEQ n [FROM m] [ORDERED]`. */
+function commandNameOf(line: Uint8Array): string | undefined {
+  const name = nameOf(line);
+  return name === 'SEQ' ? firstArgs(line, 6).find((arg) => !/^(SEQ|FROM|ORDERED|\d+)$/.test(arg)) : name;
 }
 
-/** The offsets of the first `count` arguments, as the node would split them. Empty if any argument is malformed. */
-function argStarts(line: Uint8Array, count: number): number[] {
-  const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;
-  const starts: number[] = [];
-  for (let at = 0; at < end; at++) {
-    if (isBlank(line[at])) continue;
-    if (starts.length < count) starts.push(at);
-    if (line[at] !== 0x22) {
-      while (at < end && !isBlank(line[at])) at++;
-      continue;
-    }
-    for (at++; at < end && line[at] !== 0x22; ) at += line[at] === 0x5c ? 2 : 1;
-    if (at >= end || (at + 1 < end && !isBlank(line[at + 1]))) return [];
-  }
-  return starts;
-}
+export const hasArguments = (line: Uint8Array): boolean => firstArgs(line, 2).length > 1;
 
 /** Returns the command name if the line is a session command. */
 export function sessionCommandOf(line: Uint8Array): 'SESSION' | 'SEQ' | undefined {
@@ -132,8 +110,7 @@ const blockingTimeouts: readonly (readonly [names: CommandSet, timeout: RegExp, 
 
 /** How long a line may block; Infinity for a timeout of 0. */
 export function blockMsOf(line: Uint8Array): number {
-  let name = nameOf(line) ?? '';
-  if (name === 'SEQ') name = firstArgs(line, 6).find((arg) => !/^(SEQ|FROM|ORDERED|\d+)$/.test(arg)) ?? '';
+  const name = commandNameOf(line) ?? '';
   const timeoutRule = blockingTimeouts.find(([names]) => names.has(name));
   if (!timeoutRule) return 0;
   const timeout = Number(timeoutRule[1].exec(Buffer.from(line).toString('latin1'))?.[1]);
@@ -161,16 +138,9 @@ export function takesSequence(line: Uint8Array): boolean {
 export function kindOf(line: Uint8Array): CommandKind {
   const name = nameOf(line);
   if (name === undefined) return 'constant';
-  if (name === 'BEGIN' || name === 'BEGIN;') return 'begin';
-  if ((name === 'SEQ' || name === 'COMMIT') && isCommit(line)) return 'commit';
-  const kind = kinds.get(name) ?? 'write';
-  // With other arguments, COMMIT, ROLLBACK and QUIT are usage errors and change nothing.
-  return Object.hasOwn(commandsWithOwnKind, name) && firstArgs(line, 2).length > 1 ? 'constant' : kind;
+  const command = commandNameOf(line);
+  if (command?.startsWith('BEGIN')) return 'begin';
+  if (command === 'COMMIT') return 'commit';
+  // With arguments, ROLLBACK and QUIT are usage errors and change nothing.
+  return Object.hasOwn(commandsWithOwnKind, name) && hasArguments(line) ? 'constant' : (kinds.get(name) ?? 'write');
 }
-
-/** The reply to a command that a client does not send, because it would run outside its transaction. */
-export const beginRefusedReply = 'ERR aborted BEGIN was refused, so this command of the transaction was not sent';
-
-/** Whether no transaction is open after this reply to BEGIN. */
-export const leavesNoTransaction = (reply: string): boolean =>
-  reply !== 'OK' && !reply.startsWith('ERR in-transaction');

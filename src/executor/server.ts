@@ -33,6 +33,7 @@ export interface Server {
     hasStoppedReading(client: Client): boolean;
     /** The client's open transaction, or the error line that says why it has ended. */
     transactionOf(client: Client): WasmTransaction | string;
+    failTransaction(client: Client, description: string): void;
     transactionDecided(client: Client, conflict: string | undefined): void;
     isGone(client: Client): boolean;
     disconnect(client: Client): void;

@@ -131,6 +131,7 @@ export type KernelExports = {
   txnAddOperation(slot: number, code: number, length: number, bytes: number, writes: number): number;
   txnAdmit(slot: number, bytes: number, writes: number): number;
   txnCheck(slot: number, length: number, mayWaive: number, mustExist: number): number;
+  txnFail(slot: number, length: number): void;
   txnDecided(slot: number, conflictLength: number): void;
   txnFind(slot: number, length: number, isPage: number): number;
   txnOpen(slot: number): number;

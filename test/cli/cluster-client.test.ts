@@ -394,9 +394,9 @@ describe('a connection to a cluster that supports sessions', () => {
     expect(replies.map((reply) => reply.split(' ').slice(0, 2).join(' '))).toEqual([
       'ERR no-transaction',
       'ERR no-leader',
-      'ERR no-transaction',
+      'ERR aborted',
       'ERR no-leader',
-      'ERR no-transaction',
+      'OK',
       'OK',
     ]);
     expect(members[0]!.received.filter((line) => line.startsWith('SEQ'))).toEqual(['SEQ 1 FROM 1 SET a 1']);

@@ -42,7 +42,7 @@ describe('MULTI in the CLI', () => {
     node.script = (line) => (line.startsWith('BEGIN') ? 'ERR syntax refused' : undefined);
     const run = new ScriptRun(node);
     expect(await run.end(`${multi}\nSET a 1\nEXEC\nSET b 2\n`)).toBe(1);
-    expect(run.replies).toEqual(['ERR syntax', 'ERR aborted', 'ERR no-transaction', 'OK']);
+    expect(run.replies).toEqual(['ERR syntax', 'ERR aborted', 'ERR aborted', 'OK']);
     expect([...map.keys()]).toEqual(['b']);
   });
 

@@ -1,9 +1,5 @@
-import { closeSync, openSync, writeSync } from 'node:fs';
-import { devNull } from 'node:os';
-import { Writable } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { resemblesBegin } from '../../src/cli/shell/transaction.js';
-import { until } from '../support/cluster.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
 import { fakeNode, ScriptRun } from './script-run.js';
 
@@ -29,7 +25,7 @@ describe('a script whose BEGIN is refused', () => {
     await run.write(`${begin}\nSET a 1\n`, 2);
     expect(await run.end(`GET a\nPING\nSET b 2\n${end}\nSET c 3\n`)).toBe(1);
     const aborted = 'ERR aborted';
-    expect(run.replies).toEqual([refusal, aborted, aborted, 'PONG', aborted, 'ERR no-transaction', 'OK']);
+    expect(run.replies).toEqual([refusal, aborted, aborted, 'PONG', aborted, end === 'COMMIT' ? aborted : 'OK', 'OK']);
     expect([...map.keys()]).toEqual(['c']);
   });
 
@@ -52,30 +48,13 @@ describe('a script whose BEGIN is refused', () => {
     expect(map.size).toBe(0);
   });
 
-  it('runs no command of the transaction if only part of the next line has arrived', async () => {
+  it('runs no command of the transaction, even if it has waited for the refusal', async () => {
     const { node, map } = await refusing();
     const run = new ScriptRun(node);
-    await run.write('BEGIN\nSE', 1);
-    await run.end('T a 1\nROLLBACK\n');
-    expect(map.size).toBe(0);
-  });
-
-  it('runs no later command of the transaction if no program reads the replies', async () => {
-    const { node, map } = await refusing();
-    const fd = openSync(devNull, 'w');
-    onTestFinished(() => closeSync(fd));
-    let written = 0;
-    const output = new Writable({
-      write(chunk: Buffer, _encoding, done) {
-        written += writeSync(fd, chunk);
-        done();
-      },
-    });
-    const run = new ScriptRun(node, { output: Object.assign(output, { fd }) });
-    run.input.write('BEGIN\n');
-    await until('BEGIN is refused', 10_000, () => written > 0);
-    await run.end('SET a 1\nROLLBACK\n');
-    expect(map.size).toBe(0);
+    await run.write('BEGIN\n', 1);
+    await run.end('SET a 1\nROLLBACK\nSET b 2\n');
+    expect(run.replies).toEqual(['ERR no-leader', 'ERR aborted', 'OK', 'OK']);
+    expect([...map.keys()]).toEqual(['b']);
   });
 });
 
@@ -88,25 +67,17 @@ it.each([
   expect(resemblesBegin(Buffer.from(line))).toBe(isBegin);
 });
 
-describe('a client that waits for the reply to a refused BEGIN', () => {
-  it('may continue without a transaction', async () => {
-    const { node } = await refusing();
-    const run = new ScriptRun(node);
-    await run.write('BEGIN\n', 1);
-    await run.end('SET a 1\n');
-    expect(run.replies).toEqual(['ERR no-leader', 'OK']);
-  });
-
-  it('at the prompt, typed commands still run, but a pasted transaction does not', async () => {
-    const { node, map } = await fakeNode();
-    node.script = (line) => (line === 'BEGIN' ? 'ERR denied no' : undefined);
-    const terminal = new PseudoTerminal(['cli', node.address], { DISTRIBUTED_HISTORY: '' });
-    onTestFinished(() => terminal.kill());
-    await terminal.shows('>');
-    terminal.type('BEGIN\r');
-    await terminal.shows('ERR denied no\n>');
-    terminal.type('SET a 1\rBEGIN\rSET b 2\rCOMMIT\r');
-    await terminal.shows('COMMIT without BEGIN\n>');
-    expect([...map.keys()]).toEqual(['a']);
-  });
+it('at the prompt, commands after a refused BEGIN do not run until ROLLBACK', async () => {
+  const { node, map } = await fakeNode();
+  node.script = (line) => (line === 'BEGIN' ? 'ERR denied no' : undefined);
+  const terminal = new PseudoTerminal(['cli', node.address], { DISTRIBUTED_HISTORY: '' });
+  onTestFinished(() => terminal.kill());
+  await terminal.shows('>');
+  terminal.type('BEGIN\r');
+  await terminal.shows('ERR denied no\n(failed)>');
+  terminal.type('SET a 1\rROLLBACK\r');
+  await terminal.shows('OK\n>');
+  terminal.type('SET b 2\r');
+  await terminal.shows('SET b 2\nOK\n>');
+  expect([...map.keys()]).toEqual(['b']);
 });

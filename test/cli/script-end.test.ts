@@ -3,14 +3,11 @@ import { until } from '../support/cluster.js';
 import { fakeNode, ScriptRun } from './script-run.js';
 
 describe('a script that ends in a transaction', () => {
-  it.each([
-    ['before', 1],
-    ['after', 0],
-  ])('warns about the rollback on QUIT; if the input ends %s the reply to QUIT, exits with %i', async (when, code) => {
+  it.each(['before', 'after'])('exits with 1 on QUIT if the input ends %s its reply', async (when) => {
     const run = new ScriptRun((await fakeNode()).node);
     run.input.write('BEGIN\nSET a 1\nQUIT\n');
     if (when === 'before') run.input.end();
-    expect(await run.code).toBe(code);
+    expect(await run.code).toBe(1);
     expect(run.stderr).toMatch(/^distributed: QUIT came in a transaction: it was rolled back.*\n$/);
   });
 

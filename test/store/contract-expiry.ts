@@ -496,12 +496,12 @@ function transactionTests(make: MakeHarness): void {
   test('setting a TTL adds bytes that count against the transaction size limit', () => {
     const h = make({ limits: { maxTransaction: 64 } });
     const c = h.open();
-    const tooLarge = 'ERR too-large transaction of more than 64 bytes; this command was not added to it';
+    const tooLarge = 'ERR too-large transaction of more than 64 bytes; split it into smaller ones';
     // 16 bytes each, 24 with a time to live.
     expect(h.send(c, 'BEGIN\nSET a 1 EX 1\nSET b 1 EX 1\nSET c 1 EX 1\nSET c 1\nSET a 1\n')).toBe(
       `OK\nOK\nOK\n${tooLarge}\nOK\nOK\n`,
     );
-    expect(h.send(c, 'SET c 1 EX 1\nPERSIST b\nCOMMIT\n')).toBe('OK\n(integer) 1\nOK\n');
+    expect(h.send(c, 'SET c 1 EX 1\nPERSIST b\n')).toBe('OK\n(integer) 1\n');
   });
 
   test('a COMMIT operation can keep a deadline, set one, or delete an expired key', () => {

@@ -241,7 +241,7 @@ function giveUpTests(make: MakeHarness): void {
     const h = make();
     const [a, b, c] = [h.open(), h.open(), h.open()];
     h.feed(a, 'GET x\nPING\nCOUNT\nMGET x\n');
-    h.feed(b, 'BEGIN\nSET a 1\n');
+    h.feed(b, 'BEGIN\nROLLBACK\nSET a 1\n');
     h.feed(c, 'KEYS\nPING\n');
     h.ingest();
     expect(h.store.sealReads()).toBe(true);
@@ -252,7 +252,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.take(c)).toBe(definite[why]);
     expect(h.store.stats().transactions).toBe(0);
     h.run();
-    expect(h.take(b)).toBe('OK\n');
+    expect(h.take(b)).toBe('OK\nOK\n');
     expect(h.take(c)).toBe('PONG\n');
     expect(h.send(b, 'GET a\n')).toBe('"1"\n');
   });
@@ -290,7 +290,7 @@ function heldTests(make: MakeHarness): void {
   }
 
   test('each overdue command is refused, unless it needs no majority', () => {
-    const { h, c, sequence, since } = behindWrite('GET a\nPING\nSET a 2\nBEGIN\nCOUNT\nSESSION\nINCR\nDEL a b\nKEYS\n');
+    const { h, c, sequence, since } = behindWrite('GET a\nPING\nSET a 2\nKEYS\nCOUNT\nSESSION\nINCR\nDEL a b\nBEGIN\n');
     h.store.giveUp(sequence, 'timeout', true);
     h.store.refuseHeld(since, 'timeout');
     h.ingest();
@@ -300,7 +300,7 @@ function heldTests(make: MakeHarness): void {
     );
     expect([h.store.openCommands, h.store.gatheredReads]).toEqual([0, 0]);
     // New input gets the full timeout.
-    expect(h.send(c, 'GET a\n')).toBe('(nil)\n');
+    expect(h.send(c, 'ROLLBACK\nGET a\n')).toBe('OK\n(nil)\n');
   });
 
   test('a command that is not yet overdue keeps its original deadline', () => {

@@ -312,6 +312,7 @@ function sequenceTests(make: MakeHarness): void {
       ['SEQ 5 SET a', /^ERR syntax usage: SET /],
       ['SEQ 5 GET a', seqCommand('GET')],
       ['SEQ 5 begin', seqCommand('BEGIN')],
+      ['ROLLBACK', 'OK'],
       ['SEQ 5 SESSION', seqCommand('SESSION')],
       ['SEQ 5 SEQ 6 SET a 1', seqCommand('SEQ')],
       ['SEQ 5 SET a 1 EX', /^ERR syntax SET takes EX /],
@@ -452,7 +453,7 @@ function commitTests(make: MakeHarness): void {
   test('is refused without a session, and the transaction stays open', () => {
     const h = make();
     const c = h.open();
-    expect(h.send(c, 'BEGIN\nSET a 1\nSEQ 1 COMMIT\nCOMMIT\nGET a\n')).toBe(`OK\nOK\n${noSession}\nOK\n"1"\n`);
+    expect(h.send(c, 'BEGIN\nSET a 1\nSEQ 1 COMMIT\nGET a\nROLLBACK\n')).toBe(`OK\nOK\n${noSession}\n"1"\nOK\n`);
   });
 
   test('a retry of a large COMMIT is skipped, in slices', () => {

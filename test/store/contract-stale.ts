@@ -69,7 +69,7 @@ export function staleContract(make: MakeHarness): void {
           'ERR too-large key of 6 bytes; the limit is 5\n' +
           'ERR syntax GET takes STALE after the key, not "OLD"\n',
       );
-      expect(h.send(c, 'BEGIN\nGET a STALE\nGET a x\nGET a\nCOMMIT\n')).toBe(
+      expect(h.send(c, 'BEGIN\nGET a STALE\nGET a x\nGET a\nROLLBACK\n')).toBe(
         'OK\nERR in-transaction "STALE" cannot be used between BEGIN and COMMIT\n' +
           'ERR syntax GET takes STALE after the key, not "x"\n(nil)\nOK\n',
       );

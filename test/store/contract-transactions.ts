@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { MakeHarness } from './contract.js';
+import { failureContract } from './contract-failures.js';
 import type { Harness } from './harness.js';
 import { dump } from './snapshots.js';
 
@@ -24,6 +25,7 @@ export function transactionContract(make: MakeHarness): void {
     commandTests(make);
     sizeTests(make);
     endTests(make);
+    failureContract(make);
   });
 }
 
@@ -117,7 +119,6 @@ function conflictTests(make: MakeHarness): void {
     ['DEL absent', 'absent'],
     ['INCR a', 'a'],
     ['INCR absent', 'absent'],
-    ['INCR text', 'text'],
     ['CAS a 1 2', 'a'],
     ['CAS a other 2', 'a'],
     ['CAS absent 1 2', 'absent'],
@@ -126,7 +127,7 @@ function conflictTests(make: MakeHarness): void {
     ['SET absent 2 NX', 'absent'],
     ['SET absent 2 XX', 'absent'],
   ])('%s conflicts if its key has changed', (command, key) => {
-    const { h, t, o } = pair(make, 'SET a 1\nSET b 1\nSET text x\n');
+    const { h, t, o } = pair(make, 'SET a 1\nSET b 1\n');
     h.send(t, `${command}\nSET other 1\n`);
     h.send(o, `SET ${key} 1\n`);
     const revision = h.store.stats().revision;
@@ -235,7 +236,7 @@ function commandTests(make: MakeHarness): void {
         'ERR syntax SET takes EX seconds or PX milliseconds, and NX, XX or IFEQ value, once each after the value, not "FOO"\n' +
         '"9223372036854775807"\n',
     );
-    expect(h.send(t, 'INCR n -7\nCOMMIT\nGET n\n')).toBe('(integer) 9223372036854775800\nOK\n"9223372036854775800"\n');
+    expect(h.send(t, 'INCR n -7\n')).toBe('(integer) 9223372036854775800\n');
   });
 
   test('a command that is not allowed in a transaction gets an error that names it', () => {
@@ -245,7 +246,7 @@ function commandTests(make: MakeHarness): void {
         'ERR in-transaction "SESSION" cannot be used between BEGIN and COMMIT\n'.repeat(2) +
         'ERR syntax usage: COUNT [prefix]\n',
     );
-    expect(h.send(t, 'SET a 1\nCOMMIT\nGET a\n')).toBe('OK\nOK\n"1"\n');
+    expect(h.send(t, 'SET a 1\nROLLBACK\nGET a\n')).toBe('OK\nOK\n(nil)\n');
   });
 
   test('STATUS, MEMBERS and HELP work inside a transaction and leave it open', () => {
@@ -283,23 +284,15 @@ function sizeTests(make: MakeHarness): void {
   test('the byte limit of a transaction is exact', () => {
     const h = make({ limits: { maxTransaction: 100 } });
     const c = h.open();
-    const tooLarge = 'ERR too-large transaction of more than 100 bytes; this command was not added to it\n';
+    const tooLarge = 'ERR too-large transaction of more than 100 bytes; split it into smaller ones\n';
     expect(h.send(c, `BEGIN\nSET a ${'x'.repeat(87)}\n`)).toBe('OK\nOK\n');
     expect(h.send(c, 'GET b\nSET b 1\nDEL b\nGET a\n')).toBe(`${tooLarge.repeat(3)}"${'x'.repeat(87)}"\n`);
     expect(h.send(c, `SET a ${'x'.repeat(88)}\nGET a\n`)).toBe(`${tooLarge}"${'x'.repeat(87)}"\n`);
     expect(h.send(c, 'SET a 1\nGET b\nGET c\nGET d\n')).toBe('OK\n(nil)\n(nil)\n(nil)\n');
-    expect(h.send(c, 'GET e\nGET f\nSET f 1\nGET d\nSET a 1234567\nSET a 12345678\nCOMMIT\nGET a\n')).toBe(
-      `(nil)\n(nil)\n${tooLarge}(nil)\nOK\n${tooLarge}OK\n"1234567"\n`,
+    expect(h.send(c, 'GET e\nGET f\nSET f 1\nGET d\nSET a 1234567\nSET a 12345678\nGET a\n')).toBe(
+      `(nil)\n(nil)\n${tooLarge}(nil)\nOK\n${tooLarge}"1234567"\n`,
     );
-  });
-
-  test('a command that is refused for its size adds no conflict check', () => {
-    const h = make({ limits: { maxTransaction: 64 } });
-    const [t, o] = [h.open(), h.open()];
-    h.send(t, 'BEGIN\nSET a 1\n');
-    expect(h.send(t, `MGET b c d e\nINCR ${'k'.repeat(40)}\n`)).toMatch(/^(ERR too-large transaction[^\n]*\n){2}$/);
-    h.send(o, `SET b 1\nSET c 1\nSET ${'k'.repeat(40)} 1\n`);
-    expect(h.send(t, 'COMMIT\n')).toBe('OK\n');
+    expect(h.send(c, `ROLLBACK\nBEGIN\nSET a ${'x'.repeat(87)}\nCOMMIT\n`)).toBe('OK\n'.repeat(4));
   });
 
   test('a COMMIT with 20,000 operations is executed', () => {
@@ -388,7 +381,7 @@ function endTests(make: MakeHarness): void {
       h.store.rollBackIdle(h.nowMs - 500);
       expect(h.store.stats().transactions).toBe(1);
     }
-    expect(h.send(t, 'SET a 1\nCOMMIT\n')).toBe('OK\nOK\n');
+    expect(h.send(t, 'SET a 1\nGET a\n')).toBe('OK\n"1"\n');
   });
 
   test('old record versions are freed when no transaction can see them', () => {

@@ -39,7 +39,7 @@ describe.each(['debug', 'release'] as const)('a %s front that is out of memory',
   }
 
   test.each([
-    ['line', ['GET a', 'TTL a', 'MGET a b', 'COUNT', 'KEYS a', 'RANGE a b', 'BEGIN', 'SET a 1', 'DEL a']],
+    ['line', ['GET a', 'TTL a', 'MGET a b', 'COUNT', 'KEYS a', 'RANGE a b', 'SET a 1', 'DEL a']],
     ['resp', ['GET a', 'STRLEN a', 'EXISTS a', 'DBSIZE', 'SETNX a 1', 'MSET a 1']],
   ] as const)('refuses commands on the protocol %s, and continues when memory is free', (protocol, lines) => {
     const h = start();
@@ -48,6 +48,18 @@ describe.each(['debug', 'release'] as const)('a %s front that is out of memory',
     for (const line of lines) expect(h.once(c, `${line}\n`), line).toContain(noMemory);
     h.free();
     expect(h.send(c, 'INCR a\n')).toMatch(/[ :]1\s+$/);
+  });
+
+  test('runs no command of a transaction whose BEGIN it has refused, and commits none with a refused command', () => {
+    const h = start();
+    const [refused, failed] = [h.open(), h.open()];
+    h.send(failed, 'BEGIN\nSET a 1\n');
+    h.fill();
+    expect(h.once(refused, 'BEGIN\n')).toContain(noMemory);
+    expect(h.once(failed, `SET b ${'v'.repeat(5_000)}\n`)).toContain(noMemory);
+    h.free();
+    expect(h.send(refused, 'SET a 1\nCOMMIT\n')).toMatch(/^(ERR aborted BEGIN was refused.*\n){2}$/);
+    expect(h.send(failed, 'COMMIT\nGET a\n')).toMatch(/^ERR aborted .*\n\(nil\)\n$/);
   });
 
   test.each([

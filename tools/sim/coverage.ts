@@ -65,7 +65,7 @@ export const workloads: readonly Workload[] = [
       'up after its disk had lied': 'rare',
     },
   },
-  ofWorkload('lists', { commits: 1, conflicts: 1, snapshots: 1, ranges: 1 }),
+  ofWorkload('lists', { commits: 1, conflicts: 1, snapshots: 1, ranges: 1, 'failed transactions': 1 }),
   ofWorkload('scripts', { execs: 1, scripts: 1, 'scripts sent again': 1 }),
   ofWorkload(
     'scripts',

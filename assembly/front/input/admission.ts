@@ -4,7 +4,9 @@ import { QUOTA_BYTES } from '../reads/deferred';
 import { front } from '../front';
 import { MAX_OUTPUT_BYTES, outputBytes } from '../output';
 import { replyWith } from '../place';
-import { txnDrop } from '../txn/txn';
+import { currentCommand } from '../command-stats';
+import { Cmd } from '../messages';
+import { endAfterReply } from '../txn/transact';
 import { Err } from '../../apply/errors';
 import { ownChannel } from '../../memory/fronts';
 import { owedPages } from '../../memory/pages';
@@ -38,11 +40,8 @@ export function waitOrRefuse(c: Connection, cause: u32): u32 {
   return isBusy && !connTimedOut(c) ? Cause.AGAIN : refuse(c, Err.REQUESTS_FULL);
 }
 
-/** Refuses a waiting command and discards any open transaction: inside a transaction, only COMMIT can get here. */
+/** Refuses a waiting command. If that is a COMMIT, its transaction ends. */
 function refuse(c: Connection, error: u32): u32 {
   const cause = replyWith(c, error);
-  if (cause != Cause.NONE) return cause;
-  if (c.txn != null) txnDrop(c);
-  c.flags &= ~Flag.EXPIRED;
-  return Cause.NONE;
+  return currentCommand() == Cmd.COMMIT ? endAfterReply(c, cause) : cause;
 }

@@ -41,11 +41,12 @@ import { PAYLOAD_HEADER } from '../../apply/apply';
 import { listBytes } from '../lists';
 import { MAX_REQUESTS } from '../../apply/requests';
 import { front } from '../front';
+import { noteBegin } from '../txn/failure';
 import { checkGates } from '../txn/gates';
 import { admitGrowth, checkOverdraft, LARGE_BYTES, makeInputSpace } from '../txn/pressure';
 import { pad4 } from '../../memory/memory';
 import { F_STAGING, F_STAGING_SIZE, OWN } from '../../layout';
-import { Msg } from '../messages';
+import { Cmd, Msg } from '../messages';
 import { monitorCommand } from '../monitor';
 import { outputBytes } from '../output';
 import { runCommand } from '../commands';
@@ -270,12 +271,19 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
       connHold(c, cause);
       return p;
     }
+    if (currentCommand() == Cmd.BEGIN || (currentCommand() == 0 && startsWithBegin(p, newlineAt))) noteBegin(c);
     front.linesParsed++;
     countCurrentCommand();
     setLastCommand(connSlot(c), currentCommand());
     p = (c.flags & Flag.CONTROL) == 0 ? newlineAt + 1 : extendRun(c, newlineAt + 1, end);
   }
   return p;
+}
+
+/** Whether a line that is no command is a malformed BEGIN, such as `BEGIN;`. */
+function startsWithBegin(p: usize, end: usize): bool {
+  while (load<u8>(p) == ascii(' ') || load<u8>(p) == ascii('\t')) p++;
+  return end - p >= 5 && (load<u64>(p) & 0xdfdfdfdfdf) == ascii('BEGIN');
 }
 
 /** Executes the command in the line from `p` to `end`. Returns `Cause.NONE`, or the `Cause` for which it must wait. */

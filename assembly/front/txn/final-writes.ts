@@ -2,24 +2,29 @@
  * The arguments after WITH in a COMMIT (src/protocol/final-writes.ts). Only the host parses them. The
  * front hides them, so that permission checks and key mapping see only the key after IFVALUE.
  */
-import { isOption } from '../input/arguments';
+import { front } from '../front';
+import { isOption, tooLong } from '../input/arguments';
 import { argAt, argCount, argsBytes, hiddenArgCount, hideArgs, putArgs } from '../input/arg-list';
-import { longArg } from '../line/redis';
 import { equal } from '../../memory/memory';
 
-/** Must exceed `maxFinalArgs` by the arguments of COMMIT itself. */
-const MAX_COMMIT_ARGS: u32 = 1024;
+/** At least `maxFinalArgs`. */
+const MAX_FINAL_ARGS: u32 = 1024;
 
 /** Checks a COMMIT that has arguments, and hides WITH and all after it. */
 export function parseCommit(): bool {
   const end: u32 = isOption(argAt(1), ascii('IFVALUE')) ? 4 : 1;
-  const n = argCount();
-  if (n > end + 1 && n <= MAX_COMMIT_ARGS && isOption(argAt(end), ascii('WITH')) && longArg() == null) hideArgs(end);
+  if (argCount() > end + 1 && isOption(argAt(end), ascii('WITH'))) hideArgs(end);
   return argCount() == end;
 }
 
 export function finalArgCount(): u32 {
   return max<u32>(hiddenArgCount(), 1) - 1;
+}
+
+export function finalArgsAreTooLarge(): bool {
+  for (let i = argCount() + 1, end = i + finalArgCount(); i < end; i++)
+    if (tooLong(argAt(i), front.maxValue)) return true;
+  return finalArgCount() > MAX_FINAL_ARGS;
 }
 
 export function finalArgsBytes(): u32 {

@@ -13,16 +13,15 @@
  *   next BEGIN, because a SET that was meant for the transaction must not run on its own. If the client had already
  *   sent the COMMIT, it sends it again, and the reply tells whether the transaction was committed.
  *
- * ## A BEGIN that the node refuses
+ * ## Transactions
  *
- * The node would run the commands after it on their own. So the client sends nothing after a BEGIN until it has the
- * reply. If that is a refusal, and the sender has gone on without seeing it, reads and writes get `ERR aborted` until a
- * COMMIT, a ROLLBACK or the next BEGIN. A sender that has waited for the refusal knows that it has no transaction. A
- * mistyped BEGIN counts as refused, and only a program is trusted to have seen that: a slow paste looks like typing.
+ * The client and its node agree on whether a transaction is open, without the client parsing arguments:
  *
- * ## COMMIT and EXEC
- *
- * Both wait for all earlier replies, and may then be sent as ROLLBACK (transaction.ts).
+ * - Nothing is sent after a BEGIN before its reply. If that is a refusal, or BEGIN was mistyped, reads and writes get
+ *   `ERR aborted` until a COMMIT, a ROLLBACK or the next BEGIN.
+ * - COMMIT and EXEC wait for all earlier replies, and are sent as ROLLBACK after an error (transaction.ts).
+ * - Nothing is sent after a COMMIT with arguments before its reply. A ROLLBACK follows an error, because the node may
+ *   not have understood the line.
  *
  * ## SELECT
  *
@@ -51,10 +50,9 @@
 import { type Address, formatAddress } from '../../client/address.js';
 import {
   asksForRaw,
-  beginRefusedReply,
   blockMsOf,
   type CommandKind,
-  leavesNoTransaction,
+  hasArguments,
   noRawReplies,
   selectedDatabase,
   waitMsOf,
@@ -72,7 +70,7 @@ import { messages } from '../../protocol/commands.js';
 import { reasonOf, visible } from '../../terminal/report.js';
 import { multiNote, resolveAlias } from './multi.js';
 import { Sequencer } from './sequencer.js';
-import { intendedKindOf, TransactionRecord } from './transaction.js';
+import { commitRefusal, intendedKindOf } from './transaction.js';
 import { nameOf } from './typed.js';
 
 export interface ClusterClientOptions {
@@ -93,14 +91,8 @@ export interface ClusterClientHandlers {
   reply(line: Buffer, sent: Buffer): void;
   /** A message for the user that is not a reply. */
   note(text: string): void;
-  /** Whether the sender may be a program that checks each reply, and so may commit after an error. */
-  readonly mayBeProgram?: boolean;
-  /** Called when a COMMIT succeeds although a command in its transaction got an error. */
-  partialCommit?(): void;
   /** Called after each new connection. */
   connected?(): void;
-  /** Whether the sender has already committed to further lines, without waiting for replies. */
-  isAhead?(): boolean;
   /** Called when the client is no longer `full`. */
   drain(): void;
   /** Called after QUIT is answered and the client has closed. */
@@ -116,11 +108,9 @@ interface PendingLine {
   readonly selects?: number | undefined;
   /** A SESSION command of the client itself. */
   readonly isInternal?: true;
-  /** Whether the sender sent the line before it could see the reply to the previous one. */
-  readonly isPipelined?: boolean;
   /** Set for a COMMIT or EXEC until it is known whether it must roll back. */
-  readonly undecided?: 'COMMIT' | 'EXEC' | undefined;
-  /** For the ROLLBACK that replaces a COMMIT or EXEC: the reply that the user gets. */
+  undecided?: 'COMMIT' | 'EXEC' | undefined;
+  /** For a ROLLBACK that replaces the user's line: the reply that the user gets. */
   readonly rollbackReply?: string;
   /** Whether the caller has refused the line, in place of the node. */
   readonly isRefused?: true;
@@ -149,7 +139,7 @@ const newline = Buffer.from('\n');
 /** After a search that found no leader, the client delivers refusals at once for this time. */
 const noLeaderMs = 1_000;
 const staleReadHint = 'this node may be behind your earlier reads: GET key STALE reads what it has';
-const beginRefused = `${beginRefusedReply}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
+const { beginRefused } = messages;
 const rollback = Buffer.from('ROLLBACK');
 const ok = Buffer.from('OK');
 const unblockedReply = Buffer.from('ERR interrupted the wait was ended; nothing was done');
@@ -172,8 +162,8 @@ export class ClusterClient {
   full = false;
   /** Whether a transaction is open after the last delivered reply. */
   inTransaction = false;
-  /** The latest transaction. It outlasts a failover, as its COMMIT may too. */
-  #transaction = new TransactionRecord(false);
+  /** The first line of the open transaction that got an error. */
+  #failedLine: Buffer | undefined;
   /** The last AUTH that the node has accepted on the present connection. */
   authLine: Buffer | undefined;
   #hasExplainedMulti = false;
@@ -218,7 +208,7 @@ export class ClusterClient {
   }
 
   /** Sends a line, without its newline, now or as soon as there is a connection. */
-  send(inputLine: Buffer, hasUnseenReplies = false): void {
+  send(inputLine: Buffer): void {
     const { alias, line = inputLine } = resolveAlias(inputLine) ?? {};
     if (alias === 'MULTI' && !this.#hasExplainedMulti) {
       this.#hasExplainedMulti = true;
@@ -232,7 +222,6 @@ export class ClusterClient {
     this.#items.push({
       line,
       kind,
-      isPipelined: hasUnseenReplies || this.unanswered > 0,
       undecided: kind !== 'commit' ? undefined : alias === 'EXEC' ? alias : 'COMMIT',
       selects: kind === 'constant' ? selectedDatabase(line) : undefined,
     });
@@ -244,8 +233,7 @@ export class ClusterClient {
 
   /** Takes the place of a line that must not be sent: delivers `answer` as its reply, after the earlier replies. */
   refuse(answer: string, line: Buffer = emptyBuffer): void {
-    const kind = intendedKindOf(line) === 'begin' ? 'begin' : 'constant';
-    this.#items.push({ line, kind, answer, isRefused: true });
+    this.#items.push(refused(line, answer));
     this.#pendingBytes += line.length;
     this.#deliverAnswers();
   }
@@ -276,7 +264,7 @@ export class ClusterClient {
 
   /** Whether a transaction awaits its end, but was lost or refused, or had an error. */
   get hasFailedTransaction(): boolean {
-    return this.inTransaction ? this.#transaction.failure !== undefined : this.lacksCommit;
+    return this.inTransaction ? this.#failedLine !== undefined : this.lacksCommit;
   }
 
   /** Pauses the delivery of replies until `resume`. */
@@ -338,15 +326,15 @@ export class ClusterClient {
     const connection = this.#link.wire!;
     if (this.#nextToSend === this.#head) connection.heardMs = performance.now();
     const out: Buffer[] = [];
-    for (; this.#nextToSend < this.#items.length && !this.#isSelecting; this.#nextToSend++) {
-      if (!this.#decideCommit()) break;
+    for (; this.#nextToSend < this.#items.length && !this.#awaitsPrevious; this.#nextToSend++) {
+      if (!this.#decideEnd()) break;
       let item = this.#items[this.#nextToSend]!;
       item.answer ??= item.canResend ? undefined : this.#replyIfAborted(item);
       if (item.answer !== undefined) continue;
       if (this.#sequencer.isAwaitingReply) break;
       const refusal = this.#sequencer.checkSessionCommand(item.line);
       if (refusal !== undefined) {
-        this.#items[this.#nextToSend] = { line: item.line, kind: 'constant', answer: refusal };
+        this.#items[this.#nextToSend] = refused(item.line, refusal);
         continue;
       }
       const prerequisite = this.#prerequisite(item);
@@ -360,28 +348,38 @@ export class ClusterClient {
       this.#sequencer.onSent(item);
     }
     if (out.length > 0) connection.send(Buffer.concat(out));
+    const hasAnswers = this.#items[this.#head]?.answer !== undefined;
     this.#deliverAnswers();
     if (this.#items[this.#head]?.endsWait) this.unblock();
-    // If a COMMIT was waiting only for locally generated replies, no node reply will resume it, so do that here.
-    if (this.#link.wire && this.#items[this.#head]?.undecided) this.#transmit();
+    // If the next line was waiting only for locally generated replies, no node reply will resume it.
+    if (hasAnswers && this.#link.wire && this.#nextToSend < this.#items.length) this.#transmit();
   }
 
-  /** If the next line is a COMMIT or EXEC, decides whether it rolls back. Returns false if it must wait for replies. */
-  #decideCommit(): boolean {
-    const { undecided, isPipelined, line, answer } = this.#items[this.#nextToSend]!;
-    if (undecided === undefined || answer !== undefined) return true;
+  /** If the next line ends a transaction, decides whether it rolls back. Returns false if it must wait for replies. */
+  #decideEnd(): boolean {
+    const item = this.#items[this.#nextToSend]!;
+    if (item.answer !== undefined) return true;
+    if (item.kind === 'rollback' && this.#abortReply === beginRefused) this.#rollBackInstead('OK');
+    if (item.undecided === undefined) return true;
     if (this.#nextToSend > this.#head) return false;
-    if (isPipelined) this.#transaction.isAwaited = false;
-    const rollbackReply = this.inTransaction ? this.#transaction.refusalOf(undecided) : undefined;
-    const item: PendingLine =
-      rollbackReply === undefined ? { line, kind: 'commit' } : { line: rollback, kind: 'rollback', rollbackReply };
-    this.#items[this.#nextToSend] = item;
-    this.#pendingBytes += item.line.length - line.length;
+    if (this.#abortReply === beginRefused) this.#rollBackInstead(beginRefused);
+    else if (this.inTransaction && this.#failedLine)
+      this.#rollBackInstead(commitRefusal(item.undecided, this.#failedLine));
+    else item.undecided = undefined;
     return true;
   }
 
-  get #isSelecting(): boolean {
-    return this.#nextToSend > this.#head && this.#items[this.#nextToSend - 1]!.selects !== undefined;
+  /** Replaces the next line to be sent with a ROLLBACK, for which the user gets `rollbackReply`. */
+  #rollBackInstead(rollbackReply: string): void {
+    this.#pendingBytes += rollback.length - this.#items[this.#nextToSend]!.line.length;
+    this.#items[this.#nextToSend] = { line: rollback, kind: 'rollback', rollbackReply };
+  }
+
+  /** Whether the reply to the previous line decides what the next one means. */
+  get #awaitsPrevious(): boolean {
+    if (this.#nextToSend === this.#head) return false;
+    const previous = this.#items[this.#nextToSend - 1]!;
+    return previous.selects !== undefined || previous.kind === 'begin' || mayNotEnd(previous);
   }
 
   /** What must precede the line, if anything: an internal command, or a `wait` for earlier replies. */
@@ -420,7 +418,7 @@ export class ClusterClient {
     if (reply === undefined || item.kind === 'constant' || item.kind === 'quit') return undefined;
     if (item.kind === 'read' || item.kind === 'write') return reply;
     this.#abortReply = undefined;
-    // After a refused BEGIN, the node itself tells COMMIT and ROLLBACK that there is no transaction.
+    // A node that has refused a BEGIN waits for the ROLLBACK too.
     if (item.kind === 'begin' || reply === beginRefused) return undefined;
     return item.kind === 'rollback' ? 'OK' : reply;
   }
@@ -439,13 +437,17 @@ export class ClusterClient {
     }
     if (this.#holdRefusal(line)) return;
     this.#leaderlessNodes = 0;
-    const { sequence } = this.#items[this.#head]!;
+    const item = this.#items[this.#head]!;
     // This node does not know the write's outcome. Resend it to another member, which can look up its sequence.
-    if (sequence !== undefined && line[0] === 0x55 && othersKnowOutcome(parseError(line.toString()))) {
+    if (item.sequence !== undefined && line[0] === 0x55 && othersKnowOutcome(parseError(line.toString()))) {
       this.#onConnectionLost(this.#link.wire!.address, line.toString());
       return;
     }
-    this.#deliver(line);
+    if (this.inTransaction && mayNotEnd(item) && isDefinite(line)) {
+      this.#sequencer.onReply(item, line.toString('latin1', 0, headBytes));
+      this.#nextToSend = this.#head;
+      this.#rollBackInstead(line.toString());
+    } else this.#deliver(line);
     this.#deliverAnswers();
     if (this.#link.wire && this.#nextToSend < this.#items.length) this.#transmit();
   }
@@ -476,29 +478,16 @@ export class ClusterClient {
     this.#handlers.drain();
   }
 
-  #trackTransaction(item: PendingLine, reply: string): void {
-    const { kind, line, answer } = item;
+  #trackTransaction({ kind, line, answer, isRefused }: PendingLine, reply: string): void {
     if (kind === 'commit' || kind === 'rollback') {
       this.inTransaction = false;
-      const hasCommitted = kind === 'commit' && !isErrorReply(reply) && reply !== '(nil)';
-      if (hasCommitted && this.#transaction.failure !== undefined) this.#handlers.partialCommit?.();
     } else if (this.inTransaction) {
-      this.#transaction.onReply(line, reply);
-      this.#transaction.isAwaited &&= this.#isAwaited(item);
-    } else if (kind === 'begin') {
-      const mayBeProgram = this.#handlers.mayBeProgram === true;
-      const isAwaited = this.#isAwaited(item);
-      this.#transaction = new TransactionRecord(mayBeProgram && isAwaited);
-      if (answer !== undefined && !item.isRefused) return;
+      if (isErrorReply(reply)) this.#failedLine ??= line;
+    } else if (kind === 'begin' && (answer === undefined || isRefused)) {
+      this.#failedLine = undefined;
       this.inTransaction = reply === 'OK';
-      const isSeen = isAwaited && (mayBeProgram || !reply.startsWith('ERR syntax '));
-      if (leavesNoTransaction(reply) && !isSeen) this.#abortReply = beginRefused;
+      this.#abortReply = this.inTransaction ? undefined : beginRefused;
     }
-  }
-
-  /** Whether the sender waited for the previous reply before this line, and now waits for this line's reply. */
-  #isAwaited({ isPipelined }: PendingLine): boolean {
-    return !isPipelined && this.unanswered === 0 && !this.#handlers.isAhead?.();
   }
 
   #deliverAnswers(): void {
@@ -712,6 +701,12 @@ export class ClusterClient {
     });
   }
 }
+
+function refused(line: Buffer, answer: string): PendingLine {
+  return { line, kind: intendedKindOf(line) === 'begin' ? 'begin' : 'constant', answer, isRefused: true };
+}
+
+const mayNotEnd = ({ kind, line }: PendingLine): boolean => kind === 'commit' && hasArguments(line);
 
 /** Replies of a node that has no leader or no connection to a majority, or that is about to stop. */
 const lacksLeader = /^(?:ERR (?:no-leader|timeout|stopping|lost)|UNKNOWN timeout) /;

@@ -9,7 +9,7 @@
  * Memory is bounded: the CLI stops reading its input while the client is full, and stops reading replies while the
  * reader of its output is slow.
  */
-import { fstatSync, type Stats } from 'node:fs';
+import { fstatSync } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { Fifo } from '../../base/fifo.js';
 import { isErrorReply } from '../../client/error-reply.js';
@@ -25,15 +25,12 @@ import { argsOf, nameOf } from './typed.js';
 
 /** The server's default limit on bytes per line. A longer line would close the connection and lose later lines. */
 const maxLineBytes = 8_388_608;
-const newline = '\n'.charCodeAt(0);
 /** Maximum number of KEYS hints per CLI process, so that a script with KEYS in a loop does not flood stderr. */
 const maxAdvice = 10;
 /** The highest LIMIT of KEYS. */
 const maxListedKeys = 1_000_000;
 const tooManyKeys = 'ERR too-large KEYS found 1,000,000 keys or more; read pages with LIMIT and AFTER';
 const rollbackAdvice = 'it was rolled back; end it with COMMIT to keep what it wrote';
-const partialCommitWarning =
-  'COMMIT committed a transaction in which a command had failed; pass --bail to roll back at the first error';
 
 export interface PipeOptions extends ClusterClientOptions {
   /** Awaits each reply before sending the next line, and stops at the first error. */
@@ -77,8 +74,6 @@ class PipeRunner {
   #hasInputEnded = false;
   #isFinished = false;
   #hasOutput = true;
-  /** Whether the input so far ends within a line. */
-  #isMidLine = false;
   #adviceCount = 0;
   /** The subscription or MONITOR that runs or waits for its turn. */
   #stream: { readonly command: StreamCommand; running?: AbortController } | undefined;
@@ -86,7 +81,7 @@ class PipeRunner {
   constructor(options: PipeOptions, input: Readable, output: Writable) {
     this.#input = input;
     this.#output = output;
-    this.#isFile = statsOf(input)?.isFile() === true;
+    this.#isFile = 'fd' in input && typeof input.fd === 'number' && fstatSync(input.fd).isFile();
     this.#bail = options.bail === true;
     this.#done = new Promise((resolve) => {
       this.#finish = resolve;
@@ -94,9 +89,6 @@ class PipeRunner {
     this.#client = new ClusterClient(options, {
       reply: (line, sent) => this.#onReply(line.toString(), sent),
       note: printNotice,
-      mayBeProgram: !('isTTY' in input && input.isTTY),
-      partialCommit: () => printNotice(partialCommitWarning),
-      isAhead: () => this.#isAhead(),
       drain: () => this.#readMore(),
       quit: () => this.#quit(),
       unreachable: (reason) => {
@@ -128,9 +120,7 @@ class PipeRunner {
     };
     const read = (decode: () => Buffer): void => {
       try {
-        const bytes = decode();
-        if (bytes.length > 0) this.#isMidLine = bytes.at(-1) !== newline;
-        lines.push(bytes);
+        lines.push(decode());
       } catch (error) {
         failToRead(error as Error);
       }
@@ -177,7 +167,7 @@ class PipeRunner {
     const { line, refusal } = command;
     if (refusal !== undefined) return void this.#client.refuse(refusal, line);
     const streamCommand = streamCommandIn(line);
-    if (!streamCommand) return void this.#client.send(this.#listingAllKeys(line), this.#replies.length > 0);
+    if (!streamCommand) return void this.#client.send(this.#listingAllKeys(line));
     this.#stream = { command: streamCommand };
     this.#continueIfAnswered();
   }
@@ -216,13 +206,6 @@ class PipeRunner {
     this.#client.refuse(error, Buffer.from(stream.command.name));
     this.#sendUnsent();
     this.#readMore();
-  }
-
-  /** Whether the next input cannot depend on this reply. Only a program that pipes both input and output can react. */
-  #isAhead(): boolean {
-    if (this.#stream || this.#isMidLine || this.#input.readableLength > 0 || this.#isFile) return true;
-    const output = statsOf(this.#output);
-    return output !== undefined && (output.isFile() || output.isCharacterDevice());
   }
 
   #onReply(line: string, sent: Buffer): void {
@@ -304,10 +287,11 @@ class PipeRunner {
     printNotice(`stopped at the error in line ${this.#lastSentLineNumber}${cause}${rollbackNote}`);
   }
 
-  /** Without --bail, QUIT in a transaction sets exit code 1 only if the input has ended, as existing scripts expect. */
   #quit(): void {
-    if (this.#client.lacksCommit) printNotice(`QUIT came in a transaction: ${rollbackAdvice}`);
-    this.#failed ||= this.#client.lacksCommit && (this.#hasInputEnded || this.#bail);
+    if (this.#client.lacksCommit) {
+      printNotice(`QUIT came in a transaction: ${rollbackAdvice}`);
+      this.#failed = true;
+    }
     this.#end();
   }
 
@@ -324,9 +308,4 @@ class PipeRunner {
     if (this.#hasOutput) this.#output.write('', finish);
     else finish();
   }
-}
-
-/** The file status of a standard stream; undefined if it has no descriptor. */
-function statsOf(stream: Readable | Writable): Stats | undefined {
-  return 'fd' in stream && typeof stream.fd === 'number' ? fstatSync(stream.fd) : undefined;
 }

@@ -25,19 +25,17 @@ export class Sequencer {
   #isAttached = false;
   /** The user's pending SESSION command, which will replace the CLI's session. */
   #pendingUserSession: Buffer | undefined;
-  /** The BEGIN of the transaction that the next line to be sent belongs to, and whether its reply was OK. */
+  /** The BEGIN of the transaction that the next line to be sent belongs to. */
   #beginLine: Line | undefined;
-  #isTransactionOpen = false;
 
   /** `now`: a monotonic clock, in ms. */
   constructor(now = () => performance.now()) {
     this.#session = new Session(now);
   }
 
-  /** Whether a SESSION or BEGIN has no reply yet. Its reply decides whether and how the next lines are sent. */
+  /** Whether a SESSION has no reply yet. Its reply decides whether and how the next lines are sent. */
   get isAwaitingReply(): boolean {
-    if (this.#session.state === 'asked' || this.#pendingUserSession !== undefined) return true;
-    return this.#beginLine !== undefined && !this.#isTransactionOpen;
+    return this.#session.state === 'asked' || this.#pendingUserSession !== undefined;
   }
 
   /** Whether lines that were sent with a sequence can be sent again. */
@@ -51,7 +49,6 @@ export class Sequencer {
     this.#isAttached = false;
     this.#pendingUserSession = undefined;
     this.#beginLine = undefined;
-    this.#isTransactionOpen = false;
   }
 
   /**
@@ -132,12 +129,8 @@ export class Sequencer {
 
   /** To be called for each line that was sent. */
   onSent(item: Line): void {
-    if (item.kind === 'begin') {
-      this.#beginLine ??= item;
-    } else if (item.kind === 'commit' || item.kind === 'rollback') {
-      this.#beginLine = undefined;
-      this.#isTransactionOpen = false;
-    }
+    if (item.kind === 'begin') this.#beginLine ??= item;
+    else if (item.kind === 'commit' || item.kind === 'rollback') this.#beginLine = undefined;
   }
 
   /** To be called for each reply, in order. */
@@ -150,8 +143,6 @@ export class Sequencer {
       this.#pendingUserSession = undefined;
       this.#isAttached = reply !== 'OK' && !reply.startsWith('(integer) ');
     }
-    if (item !== this.#beginLine) return;
-    this.#isTransactionOpen = reply === 'OK';
-    if (!this.#isTransactionOpen) this.#beginLine = undefined;
+    if (item === this.#beginLine && reply !== 'OK') this.#beginLine = undefined;
   }
 }

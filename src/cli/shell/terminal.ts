@@ -99,7 +99,6 @@ export class Terminal {
       reply: (line) => this.#onReply(line.toString()),
       note: (text) => this.#printNote(text),
       connected: () => this.#prompt(),
-      isAhead: () => this.#hasInput,
       drain: () => {},
       quit: () => this.#close(0),
       unreachable: (reason) => this.#printNote(`${reason}; the next command tries again`),

@@ -1,15 +1,9 @@
 /**
- * Makes the user's transactions all or nothing.
- *
- * After an error, a node keeps the transaction open, and its COMMIT commits the other commands. That suits a program
- * that reads each reply and decides what to send next. A script or a paste has its COMMIT already, so the CLI holds a
- * COMMIT back until all earlier lines have replies, and sends ROLLBACK instead if one of them was an error.
- *
- * Only a program that has awaited every reply of the transaction keeps the node's behaviour. It is not enough that the
- * error was printed before the COMMIT was read, because that happens in every long script.
+ * The failures of a transaction that its node does not see: a line that the CLI refuses, and a BEGIN that is mistyped
+ * beyond recognition. The CLI holds a COMMIT back until all earlier lines have replies, and sends ROLLBACK instead if
+ * one of them was an error.
  */
 import { type CommandKind, kindOf } from '../../client/command-kind.js';
-import { isErrorReply } from '../../client/error-reply.js';
 import { lineCommands } from '../../protocol/line-commands.js';
 import { printable } from '../../terminal/report.js';
 import { execAborted } from './multi.js';
@@ -48,27 +42,10 @@ export function excerptOf(line: Buffer): string {
   return printable(text.length > maxQuotedChars ? `${text.slice(0, maxQuotedChars).toWellFormed()} …` : text);
 }
 
-/** What decides whether one transaction may commit. */
-export class TransactionRecord {
-  /** Why the transaction has failed, as a clause. Only the first cause is kept. */
-  failure: string | undefined;
-  /** Whether a program has awaited each reply of the transaction before it sent more. */
-  isAwaited: boolean;
-
-  constructor(isAwaited: boolean) {
-    this.isAwaited = isAwaited;
-  }
-
-  /** `line` is empty if it was too long to keep. */
-  onReply(line: Buffer, reply: string): void {
-    if (!isErrorReply(reply)) return;
-    this.failure ??= line.length === 0 ? 'one of its lines was refused' : `this command failed: ${excerptOf(line)}`;
-  }
-
-  /** The reply to a COMMIT or EXEC that must be sent as ROLLBACK; undefined if it may commit. */
-  refusalOf(name: 'COMMIT' | 'EXEC'): string | undefined {
-    if (this.failure === undefined) return undefined;
-    if (name === 'EXEC') return execAborted;
-    return this.isAwaited ? undefined : `ERR aborted COMMIT rolled the transaction back, because ${this.failure}`;
-  }
+/** The reply to a COMMIT or EXEC after `failedLine` got an error. That line is empty if it was too long to keep. */
+export function commitRefusal(name: 'COMMIT' | 'EXEC', failedLine: Buffer): string {
+  if (name === 'EXEC') return execAborted;
+  const cause =
+    failedLine.length === 0 ? 'one of its lines was refused' : `this command failed: ${excerptOf(failedLine)}`;
+  return `ERR aborted COMMIT rolled the transaction back, because ${cause}`;
 }

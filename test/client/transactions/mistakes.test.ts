@@ -44,18 +44,33 @@ describe('a missing await', () => {
       expect(warnings).toEqual([expect.stringContaining('a write was dropped, because an await is missing')]);
     }));
 
-  it('is harmless before reads, even if they fail or never end', () =>
+  it('is harmless before reads, even if they never end', () =>
     withCluster(async (db) => {
       let reads = 0;
       const poll = async (tx: Transaction) => {
         for (; ; reads++) await tx.get('a');
       };
-      const errors = await db.transaction(async (tx) => {
+      const [error] = await db.transaction(async (tx) => {
         await tx.set('a', '1');
-        return [poll(tx), tx.get('a').then(() => tx.hlen('a'))].map(rejectionOf);
+        return [rejectionOf(poll(tx))];
       });
-      expect(await Promise.all(errors)).toMatchObject([{ code: 'closed' }, { code: 'wrong-type' }]);
+      expect(await error).toMatchObject({ code: 'closed' });
       expect([reads, await db.get('a')]).toEqual([17, '1']);
+    }));
+
+  it('before a read that fails is harmless only if the transaction writes nothing', () =>
+    withCluster(async (db) => {
+      await db.set('text', '1');
+      let runs = 0;
+      const run = (writes: boolean) =>
+        db.transaction(async (tx) => {
+          runs++;
+          if (writes) await tx.set('a', '1');
+          return [rejectionOf(tx.get('text').then(() => tx.hlen('text')))];
+        });
+      expect(await (await run(false))[0]).toMatchObject({ code: 'wrong-type' });
+      expect(await rejectionOf(run(true))).toMatchObject({ code: 'wrong-type', definite: true });
+      expect([runs, await db.get('a')]).toEqual([2, undefined]);
     }));
 });
 

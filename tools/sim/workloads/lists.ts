@@ -14,6 +14,10 @@ const keysAtOnce = 4;
 /** The approximate length at which a list is replaced by a new one. */
 const valuesPerKey = 40;
 
+/** One transaction in `failEvery` has one of these commands before its COMMIT. */
+const failingCommands = ['INCR list- many', 'SETT list- 1', 'SET list- "1', 'HINCRBY list- field many', 'BEGIN'];
+const failEvery = 8;
+
 /** A list is stored as text: its values, separated by commas. APPEND leaves one at the beginning. */
 export const parse = (text: string | null): number[] => (text ?? '').split(',').filter(Boolean).map(Number);
 export const format = (list: readonly number[]): string => list.join(',');
@@ -29,14 +33,17 @@ interface OpenTransaction {
   /** The lists as the transaction sees them, including its own appends. */
   readonly lists: Map<string, number[]>;
   readonly done: () => void;
+  /** Whether one of its commands has got an error. */
+  hasFailed: boolean;
 }
 
 export class Lists {
   readonly history: Transaction[] = [];
-  readonly counts = { commits: 0, conflicts: 0, snapshots: 0, ranges: 0 };
+  readonly counts = { commits: 0, conflicts: 0, snapshots: 0, ranges: 0, 'failed transactions': 0 };
   readonly #context: WorkloadContext;
   readonly #slots = Array.from({ length: keysAtOnce }, () => ({ generation: 0, values: 0 }));
   #values = 0;
+  #commits = 0;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
@@ -99,6 +106,7 @@ export class Lists {
       keys,
       lists: new Map(),
       done,
+      hasFailed: false,
     };
     client.send('BEGIN', (reply) => {
       if (reply !== 'OK') {
@@ -135,7 +143,8 @@ export class Lists {
           tx.steps.push({ kind: 'read', key, list: parse(found.get(key) ?? null) });
         }
         this.counts.ranges++;
-      } else if (!reply.startsWith('ERR unsupported ')) {
+      } else if (reply.startsWith('ERR unsupported ')) tx.hasFailed = true;
+      else {
         this.#abandon(tx, reply);
         return;
       }
@@ -201,7 +210,18 @@ export class Lists {
   #commit(tx: OpenTransaction): void {
     const { random, stage, counts } = this.#context;
     const vanishes = random.chance(stage.rude.vanishInCommit);
+    if (++this.#commits % failEvery === 0) {
+      tx.client.send(failingCommands[(this.#commits / failEvery) % failingCommands.length]!, () => {});
+      tx.hasFailed = true;
+    }
     tx.client.send('COMMIT', (reply) => {
+      if (tx.hasFailed) {
+        // Whatever the reply, the checker finds it if anyone sees one of its writes.
+        if (reply?.startsWith('ERR aborted ')) this.counts['failed transactions']++;
+        this.#record(tx.id, tx.invoked, tx.began, tx.steps, 'aborted');
+        tx.done();
+        return;
+      }
       if (reply?.startsWith('ERR conflict')) {
         this.counts.conflicts++;
         this.#record(tx.id, tx.invoked, tx.began, tx.steps, 'aborted');

@@ -45,6 +45,12 @@ export class Connection {
   /** The client has disconnected. */
   closed = false;
   transaction: Transaction | undefined = undefined;
+  /** Whether the last BEGIN has not succeeded, and no COMMIT or ROLLBACK has followed. */
+  isBeginRefused = false;
+  /** The first error of the transaction, which keeps it from committing. It stays until a reply has named it. */
+  failure: string | undefined = undefined;
+  /** The name of the command in the current line; empty if it has none. */
+  commandName = '';
   /** Number of the connection's retry session; 0: none. */
   session = 0;
   /**

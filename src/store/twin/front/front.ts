@@ -31,7 +31,9 @@ const STAGING_BYTES = 4_194_304;
 const MAX_REPLY_BYTES = 4_194_304;
 const KEYS_LIMIT = 1_000;
 /** Commands that still work in an expired transaction. */
-const allowedWhenExpired: ReadonlySet<string> = new Set(['PING', 'HELP', 'STATUS', 'MEMBERS', 'QUIT', 'ROLLBACK']);
+const allowedWhenExpired: ReadonlySet<string> = new Set(['PING', 'HELP', 'STATUS', 'MEMBERS', 'QUIT']);
+/** After a refused BEGIN, a client may also prepare the next. */
+const allowedWhenRefused: ReadonlySet<string> = new Set([...allowedWhenExpired, 'BEGIN', 'SESSION', 'METRICS']);
 const controlCommands: ReadonlySet<string> = new Set(['STATUS', 'MEMBERS', 'METRICS', 'QUIT']);
 
 /** The parts of the store to which a command may go. */
@@ -255,21 +257,26 @@ export class Front {
     // Hold every command, because unlike the kernel this front cannot tell which replies will be long.
     if (this.holdsLongReplies) return this.waitUntilSealed(connection);
     if (!this.dispatchLine(connection, line) && !this.refuseLate(connection)) return false;
+    const { commandName } = connection;
+    if (commandName === 'BEGIN' || (commandName === '' && /^[ \t]*begin/i.test(line))) this.noteBegin(connection);
     this.parsed++;
     connection.consume();
     return true;
   }
 
-  /**
-   * Refuses a line that has waited too long. Inside a transaction only COMMIT waits, so the refusal ends the
-   * transaction, and nothing was written.
-   */
+  /** Until a BEGIN has succeeded, it counts as refused, so that no refusal lets the next commands run on their own. */
+  private noteBegin(connection: Connection): void {
+    if (connection.transaction !== undefined) return;
+    connection.isBeginRefused = true;
+    connection.failure = undefined;
+  }
+
+  /** Refuses a line that has waited too long. If that is a COMMIT, its transaction ends. */
   private refuseLate(connection: Connection): boolean {
     if (!this.waitedTooLong) return false;
     this.waitedTooLong = false;
-    if (!this.replyConstant(connection, this.refusal.line)) return false;
-    this.endTransaction(connection);
-    return true;
+    const { line } = this.refusal;
+    return connection.commandName === 'COMMIT' ? this.endWith(connection, line) : this.replyConstant(connection, line);
   }
 
   /** Returns whether the current line has waited too long, and records it in `waitedTooLong`. */
@@ -302,16 +309,20 @@ export class Front {
     const { texts } = this.parts;
     // Any input counts as activity, even an invalid line.
     if (connection.transaction !== undefined) connection.transaction.lastMs = this.nowMs;
+    connection.commandName = '';
     const splitError = splitArgs(line, args);
     if (splitError !== undefined) return this.replyConstant(connection, texts.fixed[splitError]);
     if (args.length === 0) return this.replyConstant(connection, texts.fixed.emptyLine);
     const command = commandNamed(args[0]!);
     if (command === undefined) return this.replyConstant(connection, texts.arg('unknownCommand', args[0]!));
+    connection.commandName = command.name;
     if (!argumentsFit(command, args)) return this.replyConstant(connection, usageError(command));
     if (command.name === 'SEQ') return this.dispatchSequenced(connection, command);
     if (command.kernelOnly) return this.replyConstant(connection, texts.arg('kernelOnly', command.name));
     const { transaction } = connection;
     if (transaction !== undefined) return this.dispatchInTransaction(connection, transaction, command);
+    if (connection.isBeginRefused && !allowedWhenRefused.has(command.name))
+      return this.refuseAborted(connection, texts.fixed.beginRefused);
     if (command.name === 'COMMIT' || command.name === 'ROLLBACK') {
       return this.replyConstant(connection, texts.arg('noTransaction', command.name));
     }
@@ -348,10 +359,12 @@ export class Front {
     const { transaction } = connection;
     const command = commandNamed(args[0]!);
     if (command === undefined) return this.replyConstant(connection, texts.arg('unknownCommand', args[0]!));
+    connection.commandName = command.name;
     if (!argumentsFit(command, args)) return this.replyConstant(connection, usageError(command));
     if (command.kernelOnly) return this.replyConstant(connection, texts.arg('kernelOnly', command.name));
     if (!command.takesSequence) return this.replyConstant(connection, texts.arg('seqCommand', command.name));
     const isCommit = command.name === 'COMMIT';
+    if (connection.isBeginRefused && !isCommit) return this.replyConstant(connection, texts.fixed.beginRefused);
     if (transaction !== undefined && !isCommit) {
       return this.replyConstant(
         connection,
@@ -360,7 +373,7 @@ export class Front {
     }
     if (connection.session === 0) return this.replyConstant(connection, texts.fixed.noSession);
     if (isCommit) {
-      const open = transaction !== undefined && !transaction.expired;
+      const open = transaction?.expired === false && connection.failure === undefined;
       return open ? this.commit(connection, transaction) : this.fence(connection);
     }
     const error = this.argumentError(command);
@@ -368,11 +381,12 @@ export class Front {
   }
 
   /**
-   * Encodes a FENCE in place of a COMMIT whose transaction is gone. The COMMIT has either taken effect already, or
-   * never will.
+   * Encodes a FENCE in place of a COMMIT whose transaction is gone or has failed. A COMMIT with this sequence has
+   * either taken effect already, or never will.
    */
   private fence(connection: Connection): boolean {
     if (!this.entryOpen(connection)) return false;
+    if (connection.transaction === undefined) connection.failure = undefined;
     this.endTransaction(connection);
     this.encode().fence();
     return this.trackEncoded(connection);
@@ -566,10 +580,9 @@ export class Front {
 
   private dispatchInTransaction(connection: Connection, transaction: Transaction, command: Command): boolean {
     const { fixed } = this.parts.texts;
-    if (transaction.expired && !allowedWhenExpired.has(command.name)) {
-      if (command.name === 'COMMIT') this.endTransaction(connection);
-      return this.replyConstant(connection, fixed.transactionExpired);
-    }
+    if (command.name === 'COMMIT' && connection.failure !== undefined) return this.endWith(connection, fixed.fenced);
+    if (transaction.expired && !allowedWhenExpired.has(command.name))
+      return this.refuseAborted(connection, fixed.transactionExpired);
     if (command.name === 'BEGIN') return this.replyConstant(connection, fixed.inTransaction);
     if (!command.inTransaction) {
       return this.replyConstant(connection, this.parts.texts.arg('notInTransaction', command.name));
@@ -578,10 +591,7 @@ export class Front {
       return this.replyConstant(connection, this.parts.texts.arg('kernelOnly', `${command.name} in a transaction`));
     }
     if (command.name === 'COMMIT') return this.commit(connection, transaction);
-    if (command.name === 'ROLLBACK') {
-      this.endTransaction(connection);
-      return this.replyConstant(connection, fixed.ok);
-    }
+    if (command.name === 'ROLLBACK') return this.endWith(connection, fixed.ok);
     if (command.name === 'PING' || command.name === 'HELP' || controlCommands.has(command.name)) {
       return this.dispatchCommand(connection, command);
     }
@@ -590,25 +600,35 @@ export class Front {
     return this.replyConstant(connection, refused ?? this.parts.transactions.run(transaction, command, this.args));
   }
 
+  /** Answers a command whose transaction the node has refused or rolled back. */
+  private refuseAborted(connection: Connection, reason: string): boolean {
+    if (connection.commandName === 'ROLLBACK') return this.endWith(connection, this.parts.texts.fixed.ok);
+    return connection.commandName === 'COMMIT'
+      ? this.endWith(connection, reason)
+      : this.replyConstant(connection, reason);
+  }
+
+  /** Replies, and discards the transaction unless the reply must wait. */
+  private endWith(connection: Connection, line: string): boolean {
+    if (!this.replyConstant(connection, line)) return false;
+    this.endTransaction(connection);
+    connection.failure = undefined;
+    return true;
+  }
+
   /** Refuses an option that only the kernel has. A refused COMMIT ends its transaction. */
   private refuseKernelOnly(connection: Connection, option: string, isCommit: boolean): boolean {
-    if (!this.replyConstant(connection, this.parts.texts.arg('kernelOnly', option))) return false;
-    if (isCommit) this.endTransaction(connection);
-    return true;
+    const line = this.parts.texts.arg('kernelOnly', option);
+    return isCommit ? this.endWith(connection, line) : this.replyConstant(connection, line);
   }
 
   private commit(connection: Connection, transaction: Transaction): boolean {
     if (this.args.length > 1) return this.refuseKernelOnly(connection, this.args[1]!, true);
     const { needsValidation } = transaction;
-    if (!needsValidation && this.sequence === undefined) {
-      this.endTransaction(connection);
-      return this.replyConstant(connection, this.parts.texts.fixed.ok);
-    }
-    if (this.deletionsOnly && [...transaction.writes.values()].some((write) => write !== undefined)) {
-      const refused = this.replyConstant(connection, this.parts.texts.fixed.diskFull);
-      if (refused) this.endTransaction(connection);
-      return refused;
-    }
+    const { fixed } = this.parts.texts;
+    if (!needsValidation && this.sequence === undefined) return this.endWith(connection, fixed.ok);
+    if (this.deletionsOnly && [...transaction.writes.values()].some((write) => write !== undefined))
+      return this.endWith(connection, fixed.diskFull);
     if (!this.entryOpen(connection)) return false;
     // A COMMIT with a sequence enters the log even without writes, so that a retry gets the same reply.
     if (needsValidation) this.encode().commit(transaction);
@@ -620,12 +640,14 @@ export class Front {
   private begin(connection: Connection): void {
     const { table, reads } = this.parts;
     connection.transaction = new Transaction(table.pin(), table.publishedTime, this.nowMs, reads.areStale);
+    connection.isBeginRefused = false;
     this.inTransactions.add(connection);
     this.transactions++;
   }
 
   private endTransaction(connection: Connection): void {
     const { transaction } = connection;
+    connection.isBeginRefused = false;
     if (transaction === undefined) return;
     if (!transaction.expired) this.dropPin(transaction);
     connection.transaction = undefined;

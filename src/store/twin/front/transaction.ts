@@ -108,6 +108,7 @@ export class TransactionRunner {
   run(transaction: Transaction, command: Command, args: readonly string[]): string {
     const checks = this.newChecks(transaction, dependencyKeys(command, args));
     const plan = this.plan(transaction, command, args);
+    if (plan.line.startsWith('ERR ')) return plan.line;
     let size = transaction.size;
     for (const key of checks.keys()) size += HEAD_BYTES + pad4(key.length);
     for (const [key, value] of plan.writes ?? []) {
