@@ -6,6 +6,7 @@ import { root } from './plant.mjs';
 
 const commonUsage = `
   WORD ...         only the bugs with these names, or else with one of these words in their names
+  --part PART      engine: only the bugs in Raft, the log, the replica, the store and the kernel; rest: the others
   --file FILE      another list of bugs
   --json FILE      writes a list of { name, isCaught, caughtBy, detail, seconds } when all have run
   --jobs N         the number of bugs to try at once (default 2)
@@ -27,10 +28,20 @@ function chooseBugs(file, words) {
   return words.length === 0 ? all : [...new Set(words.flatMap(named))];
 }
 
+const isInEngine = ({ edits }) => /^(assembly|src\/(raft|log|replica|store|kernel))\//.test(edits[0].file);
+
+function partOf(bugs, part) {
+  if (part === undefined) return bugs;
+  if (part !== 'engine' && part !== 'rest') throw new Error(`--part must be engine or rest, not ${part}`);
+  const found = bugs.filter((bug) => isInEngine(bug) === (part === 'engine'));
+  return found.length > 0 ? found : failUsage(`none of these bugs is in the part ${part}`);
+}
+
 /** `list` is `faults` or `mutants`. `more` has the further `options` and their `usage`. */
 export function parseCommand(list, more = { options: {}, usage: '' }) {
   const options = {
     file: { type: 'string', default: join(root, `tools/${list}.json`) },
+    part: { type: 'string' },
     json: { type: 'string' },
     jobs: { type: 'string', default: '2' },
     'no-control': { type: 'boolean' },
@@ -44,7 +55,7 @@ export function parseCommand(list, more = { options: {}, usage: '' }) {
       process.exit(0);
     }
     if (!/^[1-9]\d*$/.test(values.jobs)) throw new Error(`--jobs must be a whole number above 0, not ${values.jobs}`);
-    const bugs = chooseBugs(values.file, positionals);
+    const bugs = partOf(chooseBugs(values.file, positionals), values.part);
     return { ...values, bugs, jobs: Number(values.jobs), hasControl: !values['no-control'] };
   } catch (error) {
     return failUsage(error.message);

@@ -1,44 +1,47 @@
-/**
- * `npm run release`: builds a release in release/, and publishes nothing. It needs git and Helm.
- *
- *     npm run release                    the tarball, the chart, NOTES.md and SHA256SUMS
- *     npm run release -- --tag v0.13.0    the same, if the version is that of the tag
- *     npm run tarball                    only the tarball, unchecked, in the current directory; needs no git or Helm
- *
- * The workflow also passes what only it knows: `--image HOST/NAMESPACE/NAME` becomes the chart's default image, and
- * `--repository URL` goes into the package's manifest, where npm's trusted publishing requires it.
- *
- * It refuses unless the records of `.ci/full` and `.ci/search` show that this product has passed them.
- * release/ exists afterwards only if the README's first programs have run against the tarball.
- */
-import { execFileSync, spawn } from 'node:child_process';
-import { createHash } from 'node:crypto';
-import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+/** `npm run release`: checks one commit, and packs it if it passes. It starts before the install. */
+import { execFileSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
-import { npmCommand } from '../scripts/packages.mjs';
-import { objectionTo, suites } from './ci/records.mjs';
-import { renderPage, resultsPage } from './ci/report.mjs';
+import { logDirectory, runLanes } from './ci/lanes.mjs';
+import { summarize } from './ci/runner.mjs';
+import { releaseCheck } from './ci/stages.mjs';
+import { summaryOf } from './ci/summary.mjs';
 
 const output = 'release';
+
+const usage = `npm run release -- [flags]
+
+Checks the committed tree, in about an hour on two cores. If every stage passes, ${output}/ gets the tarball, the chart,
+SHA256SUMS and NOTES.md. It publishes nothing. It needs Linux, root and the Git history. The output of each stage is in
+${logDirectory}/.
+
+  --bail            stop at the first stage that fails, instead of running all
+  --seed N          the first seed, to repeat an earlier run (default: a random one)
+  --tag v1.2.3      refuse a version other than that of this tag
+  --image NAME      HOST/NAMESPACE/NAME, the chart's default image
+  --repository URL  for the package's manifest, where npm's trusted publishing requires it`;
+
+/** These variables change the sizes, seeds or programs of tests, so a run with one would not be the whole check. */
+const testOptions = [
+  /^(SOAK|LOG_CRASH|LOG_FLIP|FUZZ|DIFFERENTIAL|ORDER|READER|STEPS|RDB)_/,
+  /(^|_)(SEEDS?|MIB)$/,
+  /^(TEST_SIZE|CASES|DISASTERS|FULL_SIZE|FOLLOW_REDIS|GOLDEN)$/,
+];
+
 const read = (path) => readFileSync(path, 'utf8');
+const git = (...args) => execFileSync('git', args, { encoding: 'utf8' }).trimEnd();
 const tell = (text) => console.error(`release: ${text}`);
 
-function run(program, args, options = {}) {
-  try {
-    return execFileSync(program, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'], ...options });
-  } catch (error) {
-    if (error.code === 'ENOENT') throw new Error(`${program} is not on the PATH; install it`);
-    throw new Error(`${program} ${args.join(' ')} has failed (${error.code ?? error.signal ?? error.status})`);
-  }
+function checkedCommit() {
+  const changed = git('status', '--porcelain');
+  if (changed !== '') throw new Error(`the tree has changes; commit or remove them:\n${changed}`);
+  return git('rev-parse', 'HEAD');
 }
 
 function checkedVersion(tag) {
-  const changed = run('git', ['status', '--porcelain']).trimEnd();
-  if (changed !== '') throw new Error(`the tree has changes; commit or remove them:\n${changed}`);
   const { version } = JSON.parse(read('package.json'));
   const others = [
     ['package-lock.json', /"version": "(.*)"/],
@@ -53,121 +56,41 @@ function checkedVersion(tag) {
   return version;
 }
 
-function checkRecords() {
-  for (const suite of suites) {
-    const objection = objectionTo(suite);
-    if (objection) throw new Error(`.ci/${suite} ${objection}; let it pass on a clean tree, and commit what it writes`);
-  }
-  if (read(resultsPage) !== renderPage()) throw new Error(`${resultsPage} differs from its records; revert the edit`);
-}
-
 /** The newest section of the changelog. Its relative links would lead nowhere on the page of a release. */
 function notes() {
   const [, section] = read('CHANGELOG.md').split(/^## .*$/m);
   return `${section.replace(/\[([^\]]+)\]\((?!https:)[^)]*\)/g, '$1').trim()}\n`;
 }
 
-/**
- * Packs a copy whose manifest has no scripts. They need the files of a clone, and npm warns at each installation of a
- * tarball with `prepare`, although it never runs it. Returns the tarball's name.
- */
-function pack(copy, destination, repository) {
-  const [{ files }] = Object.values(JSON.parse(run(...npmCommand(['pack', '--dry-run', '--json']))));
-  for (const { path } of files) cpSync(path, join(copy, path));
-  const manifest = { ...JSON.parse(read('package.json')), scripts: undefined };
-  if (repository) manifest.repository = { type: 'git', url: `git+${repository}.git` };
-  writeFileSync(join(copy, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
-  return run(...npmCommand(['pack', '--loglevel', 'warn', '--pack-destination', destination]), { cwd: copy }).trim();
-}
-
-/** Packs a copy of the chart, whose default image is `image` with the version as its tag. Returns the file's path. */
-function packChart(temporary, version, image) {
-  const copy = join(temporary, 'chart');
-  cpSync('deploy/helm', copy, { recursive: true });
-  if (image !== undefined) {
-    if (!/^[a-z0-9][a-z0-9.:-]*(\/[a-z0-9][a-z0-9._-]*)+$/.test(image))
-      throw new Error(`--image takes HOST/NAMESPACE/NAME in lower case and without a tag, not '${image}'`);
-    const values = join(copy, 'values.yaml');
-    writeFileSync(values, read(values).replace(/^#.*\nimage: ''$/m, `image: ${image}:${version}`));
-    // Rendering fails if the chart still has no image.
-    run('helm', ['template', copy]);
-  }
-  run('helm', ['package', copy, '--destination', temporary]);
-  return join(temporary, `distributed-${version}.tgz`);
-}
-
-async function addressOf(node) {
-  for await (const line of createInterface(node.stdout)) {
-    const address = /ready on (\S+)/.exec(line)?.[1];
-    if (address) return address;
-  }
-  throw new Error('the installed node did not start');
-}
-
-/** Runs the README's first two programs in an empty project, with a node on a free port in place of `npm start`. */
-async function tryTarball(tarball, cwd) {
-  const { dependencies, devDependencies } = JSON.parse(read('test/redis/package.json'));
-  const { ioredis } = { ...dependencies, ...devDependencies };
-  writeFileSync(join(cwd, 'package.json'), '{}');
-  // Turn npm's warning about install scripts into an error.
-  const env = { ...process.env, npm_config_strict_allow_scripts: 'true' };
-  run(...npmCommand(['install', '--no-audit', '--no-fund', tarball, `ioredis@${ioredis}`]), { cwd, env });
-  const readme = read(join(cwd, 'node_modules/distributed/README.md'));
-  const [hello, test] = [...readme.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code);
-  const options = { cwd, timeout: 120_000 };
-  const expectOutput = (file, code, expected) => {
-    writeFileSync(join(cwd, file), code);
-    const printed = run(process.execPath, [file], options).trim();
-    if (printed !== expected) throw new Error(`the README's ${file} prints '${printed}', not '${expected}'`);
-  };
-  const args = ['--id', '1', '--port', '0', '--log-level', 'error'];
-  const node = spawn('node_modules/.bin/distributed', args, { ...options, stdio: ['ignore', 'pipe', 'inherit'] });
-  const ended = once(node, 'exit');
-  try {
-    expectOutput('hello.mjs', hello.replaceAll('127.0.0.1:8080', await addressOf(node)), '2');
-  } finally {
-    node.kill();
-    await ended;
-  }
-  expectOutput('test.mjs', test.replace('await redis.quit', "console.log(await redis.exists('session')); $&"), '0');
-}
-
-async function release({ tag, image, repository }, temporary) {
+async function release({ tag, image, repository, bail, seed = `${randomInt(10 ** 6, 2 ** 30)}` }, files) {
+  if (!/^\d{1,10}$/.test(seed)) throw new Error(`--seed takes a whole number of up to ten digits, not '${seed}'`);
+  const commit = checkedCommit();
   const version = checkedVersion(tag);
-  checkRecords();
-  const [files, project] = ['files', 'project'].map((name) => join(temporary, name));
-  for (const folder of [files, project]) mkdirSync(folder);
+  for (const variable of Object.keys(process.env))
+    if (testOptions.some((pattern) => pattern.test(variable))) delete process.env[variable];
   rmSync(output, { recursive: true, force: true });
-  tell(`packing ${version}`);
-  // Rename the chart, because Helm gives it the same file name as the npm tarball.
-  cpSync(packChart(temporary, version, image), join(files, `distributed-chart-${version}.tgz`));
-  pack(join(temporary, 'package'), files, repository);
-  tell('trying the tarball');
-  await tryTarball(join(files, `distributed-${version}.tgz`), project);
-  const sumOf = (name) =>
-    createHash('sha256')
-      .update(readFileSync(join(files, name)))
-      .digest('hex');
-  writeFileSync(
-    join(files, 'SHA256SUMS'),
-    readdirSync(files)
-      .map((name) => `${sumOf(name)}  ${name}\n`)
-      .join(''),
-  );
-  writeFileSync(join(files, 'NOTES.md'), notes());
+  tell(`checking ${version} at ${commit} on Node.js ${process.versions.node}, with --seed ${seed}`);
+  const results = await runLanes(releaseCheck({ seed, files, image, repository }), bail);
+  if (summarize(results) !== 0) throw new Error(`the check has failed, so nothing is packed; see ${logDirectory}/`);
+  const summary = summaryOf(results, { commit, seed });
+  console.log(`\n${summary}`);
+  if (checkedCommit() !== commit) throw new Error('another commit was checked out during the check; run it again');
+  writeFileSync(join(files, 'NOTES.md'), `${notes()}\n${summary}`);
   cpSync(files, output, { recursive: true });
   tell(`${output}/ has ${readdirSync(output).join(', ')}; nothing is published`);
 }
 
-const temporary = mkdtempSync(join(tmpdir(), 'distributed-release-'));
+const files = mkdtempSync(join(tmpdir(), 'distributed-release-'));
 try {
   const text = { type: 'string' };
-  const { values } = parseArgs({ options: { tag: text, image: text, repository: text, tarball: { type: 'boolean' } } });
-  if (values.tarball) console.log(pack(temporary, process.cwd(), values.repository));
-  else await release(values, temporary);
+  const flag = { type: 'boolean' };
+  const options = { tag: text, image: text, repository: text, seed: text, bail: flag, help: flag };
+  const { values } = parseArgs({ options });
+  if (values.help) console.log(usage);
+  else await release(values, files);
 } catch (error) {
   tell(error.message);
   process.exitCode = 1;
 } finally {
-  rmSync(temporary, { recursive: true, force: true });
+  rmSync(files, { recursive: true, force: true });
 }

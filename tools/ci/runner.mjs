@@ -1,14 +1,15 @@
 /**
  * Runs stages and prints their summary. Only tests count as passed, but every kind of failure counts as failed.
  *
- * A stage has a `name` and a `command`, and optionally `env`, `timeout` and `report`, which names the JSON file that
- * the command writes.
+ * A stage has a `name` and a `command`, and optionally `env`, `timeout`, a `log` file for its output, and `report`,
+ * which names the kind of JSON file that the command writes.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
 
 /** This timeout only catches a hung stage; it is not a performance check. */
 const defaultTimeout = '45m';
@@ -33,7 +34,8 @@ function readBugs(verdicts) {
   return { bugs, failures: bugs.length > 0 ? failures : ['no bug was tried'] };
 }
 
-const vitestFlags = (file) => ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`];
+const reporters = ['default', 'json', fileURLToPath(new URL('failure-reporter.mjs', import.meta.url))];
+const vitestFlags = (file) => [...reporters.map((name) => `--reporter=${name}`), `--outputFile.json=${file}`];
 
 /** For each kind of report: the flags that ask for it, and what it adds to the result of the stage. */
 const reports = {
@@ -67,14 +69,15 @@ export async function runStage(stage, signal, isQuiet) {
   const started = performance.now();
   const directory = mkdtempSync(join(tmpdir(), 'distributed-ci-'));
   const file = join(directory, 'report.json');
-  const log = join(directory, 'output');
+  const log = stage.log ?? join(directory, 'output');
   const report = reports[stage.report];
   // A pipe would stay open as long as any process that a test has left behind.
   const descriptor = openSync(log, 'w');
-  if (!isQuiet) console.log(`\n=== ${stage.name}`);
+  const isLive = !isQuiet && !stage.log;
+  if (isLive) console.log(`\n=== ${stage.name}`);
   let result = { failures: [] };
   try {
-    const code = await execute(stage, report?.flags(file) ?? [], isQuiet ? descriptor : 'inherit', signal);
+    const code = await execute(stage, report?.flags(file) ?? [], isLive ? 'inherit' : descriptor, signal);
     if (report) result = report.read(JSON.parse(readFileSync(file, 'utf8')));
     if (code !== 0 && result.failures.length === 0) result.failures.push(`exited with ${code}`);
   } catch (error) {

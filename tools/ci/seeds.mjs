@@ -4,14 +4,21 @@ import { parseArgs } from 'node:util';
 import { simulate } from '../simulate.mjs';
 import { seedSets } from './seed-sets.mjs';
 
-const options = { json: { type: 'string' }, minutes: { type: 'string', default: 'Infinity' } };
+const options = {
+  json: { type: 'string' },
+  minutes: { type: 'string', default: 'Infinity' },
+  until: { type: 'string' },
+};
 const { values, positionals } = parseArgs({ options, allowPositionals: true });
-const hasTime = () => performance.now() < values.minutes * 60_000;
+const hasTime = () => performance.now() < values.minutes * 60_000 && !(Date.now() >= Date.parse(values.until));
 
 /** The time limit lets a seed finish, so that it cannot hide one that hangs. */
 async function* simulateAndPrint(seeds, { flags }) {
   for await (const result of simulate(hasTime() ? seeds : [], { flags })) {
-    console.log('seed', result.seed, ...flags, result.checker ? `FAILED: ${result.message}` : 'passed');
+    const run = ['--seed', result.seed, ...flags].join(' ');
+    console.log(
+      result.checker ? `FAILED: npm run sim -- ${run}: ${result.checker}: ${result.message}` : `passed: ${run}`,
+    );
     yield result;
     if (!hasTime()) return;
   }
