@@ -1,4 +1,4 @@
-/** Runs seeds of the simulation in a child process, for tests, mutants and `.ci/full`. */
+/** Runs seeds of the simulation in a child process, for tests, mutants and the release check. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';

@@ -17,21 +17,27 @@ jobs:
   checks:
     uses: ./.github/workflows/ci.yml
 
-  full:
-    uses: ./.github/workflows/full.yml
-
-  search:
-    uses: ./.github/workflows/search.yml
+  nightly:
+    uses: ./.github/workflows/nightly.yml
 
   build:
     runs-on: ubuntu-latest
-    timeout-minutes: 20
+    timeout-minutes: 120
+    container:
+      # The Node.js of deploy/Dockerfile. ci.yml gives the reasons for the rest.
+      image: node:24-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v6
-      - uses: actions/setup-node@v6
         with:
-          node-version: 24
-      - uses: azure/setup-helm@v5
+          # The upgrade tests build the last release from its commit.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory '*'
+      # The check takes Helm and rclone from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: >
           npm run release -- --tag "$GITHUB_REF_NAME" --repository "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
           --image "${REGISTRY:?set this variable of the repository to HOST/NAMESPACE}/distributed"
@@ -39,6 +45,12 @@ jobs:
         with:
           name: release
           path: release
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: logs
+          path: .ci/logs
+          include-hidden-files: true
 
   verify-npm:
     needs: build
@@ -63,7 +75,7 @@ jobs:
           fi
 
   image-and-chart:
-    needs: [checks, full, search, verify-npm]
+    needs: [checks, nightly, verify-npm]
     runs-on: ubuntu-latest
     timeout-minutes: 40
     permissions:

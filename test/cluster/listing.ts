@@ -62,11 +62,13 @@ class Reader {
 }
 
 /** Each round writes for `seconds` alone, and as long beside the readers. The p99 of one round varies threefold. */
-export async function listBesideWrites(
-  { keys, seconds, minPasses, rounds = 1 }: Record<'keys' | 'seconds' | 'minPasses', number> & { rounds?: number },
-  program?: string,
-) {
-  const cluster = await Cluster.start({ size: 1, program });
+export async function listBesideWrites({
+  keys,
+  seconds,
+  minPasses,
+  rounds = 1,
+}: Record<'keys' | 'seconds' | 'minPasses', number> & { rounds?: number }) {
+  const cluster = await Cluster.start({ size: 1 });
   onTestFinished(() => cluster.stop());
   const [node] = cluster.nodes;
   const load = (seconds: number, preload: boolean) => {

@@ -11,9 +11,9 @@ import {
   tokenOf,
   useCluster,
 } from '../cluster/login-storm.js';
-import { program, report } from './measure.js';
+import { report } from './measure.js';
 
-useCluster({ program, nodeArgs: ['--import', new URL('scrypt-probe.mjs', import.meta.url).href], ipc: true });
+useCluster({ nodeArgs: ['--import', new URL('scrypt-probe.mjs', import.meta.url).href], ipc: true });
 
 it('1,000 clients of 20 users reconnect with TLS', async () => {
   const { replies, node } = await reconnect(passwordOf, 1_000);
@@ -31,7 +31,7 @@ it('1,000 clients with tokens of their own reconnect with TLS', async () => {
   const [port] = await once(bare, 'message');
   const bareMs: number[] = [];
   const nodeMs: number[] = [];
-  // One round varies by more than the difference from which tools/timings-verdict.mjs fails a release.
+  // A single round is too noisy, so the figure is a median.
   for (let round = 0; round < 7; round++) {
     const ofBare = await reconnectElsewhere(port);
     const ofNode = await reconnect(tokenOf, 1_000);

@@ -6,12 +6,11 @@ import { runLoad } from '../../src/bench/load.js';
 import { listBesideWrites } from '../cluster/listing.js';
 import { cpuMillis } from '../support/cluster.js';
 import { runDurability } from '../support/durability.js';
-import { elapsedMs, keptTo, packageDirectory, program, report, startCluster } from './measure.js';
+import { root } from '../support/sources.js';
+import { elapsedMs, keptTo, report, startCluster } from './measure.js';
 
-const node = (...args: readonly string[]) =>
-  execFileSync(process.execPath, args, { cwd: packageDirectory, encoding: 'utf8' });
+const node = (...args: readonly string[]) => execFileSync(process.execPath, args, { cwd: root, encoding: 'utf8' });
 
-// A released program lacks this script, so no comparison can excuse a miss.
 it('prepare.mjs in a built clone', async () => {
   report('prepare.mjs with nothing to do, ms', await elapsedMs(() => node('scripts/prepare.mjs', '--runtime')), 500);
 });
@@ -52,7 +51,7 @@ it('50 leader kills', async () => {
 
 it('listings among ten million keys', async () => {
   const size = { keys: 10_000_000, seconds: 1, rounds: 15, minPasses: 0 };
-  const { medianMs, p99Ratio } = await listBesideWrites(size, program);
+  const { medianMs, p99Ratio } = await listBesideWrites(size);
   report('median time to list five keys, ms', medianMs, 5);
   report('p99 of SET beside 20 listing clients, relative to none', p99Ratio, 2);
 });

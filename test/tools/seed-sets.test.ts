@@ -1,4 +1,4 @@
-/** Which seeds `.ci/full` and `.ci/search` run, and what makes them fail. The simulation is replaced by its reports. */
+/** Which seeds each set has, and what makes it fail. The simulation is replaced by its reports. */
 import { expect, it } from 'vitest';
 import { seedSets } from '../../tools/ci/seed-sets.mjs';
 import { workloads } from '../../tools/sim/coverage.js';
@@ -15,13 +15,14 @@ const range = (first: number, length: number) => Array.from({ length }, (_, i) =
 async function run(
   set: keyof typeof seedSets,
   change = (_seed: number, _isRepeat: boolean, _name: string): object => ({}),
-  maxRuns = Number.POSITIVE_INFINITY,
+  maxRuns = 100,
 ) {
   const ran: string[] = [];
   async function* simulate(seeds: readonly number[], { flags }: { flags: readonly string[] }) {
     for (const seed of seeds) {
-      if (ran.length >= maxRuns) return;
       const name = [seed, ...flags].join(' ');
+      const isRepeat = ran.includes(name);
+      ran.push(name);
       yield {
         seed,
         scenario: flags[1],
@@ -29,23 +30,20 @@ async function run(
         traceHash: 'a',
         faults: {},
         counts,
-        ...change(seed, ran.includes(name), name),
+        ...change(seed, isRepeat, name),
       };
-      ran.push(name);
     }
   }
-  const { reports: _, ...verdict } = await seedSets[set](simulate, 5_000);
+  const { reports: _, ...verdict } = await seedSets[set](simulate, 5_000, () => ran.length < maxRuns);
   const seeds = [...new Set(ran.map((name) => Number.parseInt(name, 10)))].sort((a, b) => a - b);
   return { ...verdict, seeds, runs: ran.length };
 }
 
 it.each([
-  ['release', range(1, 240), 246],
-  ['search', range(1, 720), 740],
-  ['fresh', range(5_000, 240), 240],
+  ['coverage', range(1, 240), 246],
   ['scenarios', range(5_000, 10), 10 * Object.keys(scenarios).length],
 ] as const)('the set %s has its seeds, and names one that fails', async (set, seeds, runs) => {
-  expect(await run(set)).toEqual({ failures: [], seeds, runs, ...(set === 'scenarios' && { unjudged: [] }) });
+  expect(await run(set)).toEqual({ failures: [], seeds, runs });
   const { failures } = await run(set, (seed) => (seed === seeds[4] ? { checker: 'locks', message: 'two' } : {}));
   expect(failures[0]).toMatch(new RegExp(`^npm run sim -- --seed ${seeds[4]}( --scenario \\S+)?: locks: two$`));
 });
@@ -59,44 +57,38 @@ it('a scenario fails only if most of its seeds miss a counter', async () => {
   ]);
 });
 
-it('scenarios that the time limit cuts short are listed, and their coverage is not judged', async () => {
-  expect(await run('scenarios', () => ({ counts: {} }), 5)).toMatchObject({
-    failures: [],
-    unjudged: Object.keys(scenarios),
-  });
+it('fresh seeds run until the time is over, also after a failure, and at least one runs', async () => {
+  const { failures, seeds, runs } = await run('fresh', (seed) =>
+    seed === 5_004 ? { checker: 'locks', message: 'two' } : {},
+  );
+  expect(failures).toEqual(['npm run sim -- --seed 5004: locks: two']);
+  expect(seeds).toEqual(expect.arrayContaining(range(5_000, 80)));
+  // The other process may have begun a seed at that moment.
+  expect([100, 101]).toContain(runs);
+  expect(seeds).toHaveLength(runs);
+  expect(await run('fresh', undefined, 0)).toEqual({ failures: [], seeds: [5_000], runs: 1 });
 });
 
-it('a release runs further seeds until a rare counter is reached, and fails if none reaches it', async () => {
+it('the coverage set runs further seeds until a rare counter is reached, and fails if none reaches it', async () => {
   const refusedFrom = (first: number) => (seed: number) => ({ counts: { ...counts, refused: seed < first ? 0 : 1 } });
-  expect(await run('release', refusedFrom(300))).toMatchObject({ failures: [], seeds: range(1, 320) });
-  expect(await run('release', refusedFrom(721))).toMatchObject({
+  expect(await run('coverage', refusedFrom(300))).toMatchObject({ failures: [], seeds: range(1, 320) });
+  expect(await run('coverage', refusedFrom(721))).toMatchObject({
     failures: ['refused: 0 in all, expected at least 4'],
     seeds: range(1, 720),
   });
 });
 
-it('only a release takes a rare counter from the scenario that aims at it, whose failures count', async () => {
+it('the coverage set takes a rare counter from the scenario that aims at it, whose failures count', async () => {
   const inScenario = (report: object) => (_seed: number, _isRepeat: boolean, name: string) =>
     name.endsWith('--scenario chains') ? report : { counts: { ...counts, 'chains interrupted': 0 } };
   const shortfall = 'chains interrupted: 0 in all, expected at least 4';
-  expect(await run('release', inScenario({}))).toEqual({ failures: [], seeds: range(1, 240), runs: 266 });
-  expect((await run('release', inScenario({ counts: {} }))).failures).toEqual([shortfall]);
-  expect((await run('search', inScenario({}))).failures).toEqual([shortfall]);
-  const { failures } = await run('release', inScenario({ checker: 'locks', message: 'two' }));
+  expect(await run('coverage', inScenario({}))).toEqual({ failures: [], seeds: range(1, 240), runs: 266 });
+  expect((await run('coverage', inScenario({ counts: {} }))).failures).toEqual([shortfall]);
+  const { failures } = await run('coverage', inScenario({ checker: 'locks', message: 'two' }));
   expect(failures[0]).toBe('npm run sim -- --seed 1 --scenario chains: locks: two');
 });
 
-it.each(['release', 'search'] as const)('the set %s fails if a repeated seed has another trace', async (set) => {
-  const { failures } = await run(set, (seed, isRepeat) => (seed === 36 && isRepeat ? { traceHash: 'b' } : {}));
+it('the coverage set fails if a repeated seed has another trace', async () => {
+  const { failures } = await run('coverage', (seed, isRepeat) => (seed === 36 && isRepeat ? { traceHash: 'b' } : {}));
   expect(failures).toEqual(['seed 36 is not deterministic']);
-});
-
-it('a search that its time limit ends has run seeds beyond those of a release, and checks only determinism', async () => {
-  const change = (seed: number, isRepeat: boolean) => ({ counts: {}, traceHash: `${seed === 36 && isRepeat}` });
-  const { failures, seeds } = await run('search', change, 100);
-  expect([failures, seeds.includes(719), seeds.includes(1)]).toEqual([['seed 36 is not deterministic'], true, false]);
-});
-
-it('a complete search needs ten simulated hours', async () => {
-  expect((await run('search', () => ({ simulatedMs: 30_000 }))).failures).toEqual(['6.0 simulated hours, expected 10']);
 });

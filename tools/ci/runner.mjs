@@ -93,7 +93,7 @@ export async function runStage(stage, signal, isQuiet) {
 export const failuresOf = (results) =>
   results.flatMap(({ name, failures }) => failures.map((one) => `${name}: ${one}`));
 
-export const sum = (results, field) => results.reduce((total, result) => total + (result[field] ?? 0), 0);
+const sum = (results, field) => results.reduce((total, result) => total + (result[field] ?? 0), 0);
 
 /** Runs stages until one fails, and returns the results. The stages of an inner list run side by side. */
 export async function runUntilFailure(stages, signal) {

@@ -1,11 +1,10 @@
-/** The sets of simulation seeds that `.ci/full` and `.ci/search` run. This module needs the build. */
+/** The sets of simulation seeds that seeds.mjs runs. This module needs the build. */
 
-import { aimedRuns, fullSeeds, nondeterministic, repeatedSeeds, shortfalls } from '../../build/tools/sim/coverage.js';
+import { aimedRuns, fullSeeds, repeatedSeeds, shortfalls } from '../../build/tools/sim/coverage.js';
 import { missedCounters } from '../../build/tools/sim/scenario.js';
 import { scenarios } from '../../build/tools/sim/scenarios.js';
 
-const releaseSeeds = 240;
-const freshSeeds = 240;
+const minCoverageSeeds = 240;
 const seedsPerScenario = 10;
 /** The seeds of one process. Fewer would repeat its JIT warm-up more often. */
 const batchSeeds = 20;
@@ -19,16 +18,18 @@ const batchesOf = (seeds) =>
     flags: [],
   }));
 
-/** `simulate` is that of tools/simulate.mjs. */
-async function runBatches(batches, simulate) {
+/** `simulate` is that of tools/simulate.mjs. A batch ends early without time, but never during a seed that hangs. */
+async function runBatches(batches, simulate, hasTime = () => true) {
+  const queue = batches[Symbol.iterator]();
   const reports = [];
   const failures = [];
   const drain = async () => {
-    for (let batch = batches.shift(); batch; batch = batches.shift())
+    for (const batch of queue)
       for await (const result of simulate(batch.seeds, { flags: batch.flags })) {
         const replay = ['npm run sim -- --seed', result.seed, ...batch.flags].join(' ');
         if (result.checker) failures.push(`${replay}: ${result.checker}: ${result.message}`);
         else reports.push(result);
+        if (!hasTime()) break;
       }
   };
   await Promise.all(range(0, processes).map(drain));
@@ -36,9 +37,9 @@ async function runBatches(batches, simulate) {
 }
 
 /** Runs the first fixed seeds, some twice. While a coverage minimum is missed, `aimedRuns` and more seeds follow. */
-async function runRelease(simulate) {
-  const { reports, failures } = await runBatches(batchesOf(fullSeeds.slice(0, releaseSeeds)), simulate);
-  const repeats = await runBatches(batchesOf(repeatedSeeds.filter((seed) => seed <= releaseSeeds)), simulate);
+async function runCoverage(simulate) {
+  const { reports, failures } = await runBatches(batchesOf(fullSeeds.slice(0, minCoverageSeeds)), simulate);
+  const repeats = await runBatches(batchesOf(repeatedSeeds.filter((seed) => seed <= minCoverageSeeds)), simulate);
   const aimedCounts = {};
   const lacking = (repeated = []) => shortfalls(reports, repeated, 0, aimedCounts);
   for (const [counter, flags] of Object.entries(aimedRuns)) {
@@ -50,7 +51,7 @@ async function runRelease(simulate) {
     );
     failures.push(...aimed.failures);
   }
-  const rest = fullSeeds.slice(releaseSeeds);
+  const rest = fullSeeds.slice(minCoverageSeeds);
   while (rest.length > 0 && failures.length === 0 && lacking().length > 0) {
     const more = await runBatches(batchesOf(rest.splice(0, processes * batchSeeds)), simulate);
     reports.push(...more.reports);
@@ -59,34 +60,30 @@ async function runRelease(simulate) {
   return { reports, failures: [...failures, ...repeats.failures, ...lacking(repeats.reports)] };
 }
 
-/** The time limit may end this early, so the seeds of a release come last, and the minimums need a complete run. */
-async function runSearch(simulate) {
-  const repeats = await runBatches(batchesOf(repeatedSeeds), simulate);
-  const seeds = [...new Set([...repeatedSeeds.toReversed(), ...fullSeeds.toReversed()])];
-  const { reports, failures } = await runBatches(batchesOf(seeds), simulate);
-  const check = reports.length === seeds.length ? shortfalls : nondeterministic;
-  return { reports, failures: [...failures, ...repeats.failures, ...check(reports, repeats.reports)] };
+function runFresh(simulate, first, hasTime) {
+  function* batches() {
+    for (let seed = first; seed === first || hasTime(); seed += batchSeeds) yield* batchesOf(range(seed, batchSeeds));
+  }
+  return runBatches(batches(), simulate, hasTime);
 }
 
-/** Coverage needs all seeds of a scenario. `unjudged` has those that the time limit or a failure has left fewer. */
+/** Coverage needs all seeds of a scenario, so it is not judged after a failure. */
 async function runScenarios(simulate, first) {
   const seeds = range(first, seedsPerScenario);
   const batches = Object.keys(scenarios).map((name) => ({ seeds, flags: ['--scenario', name] }));
   const { reports, failures } = await runBatches(batches, simulate);
-  const unjudged = [];
   for (const [name, scenario] of Object.entries(scenarios)) {
     const runs = reports.filter((report) => report.scenario === name);
     const replay = `npm run sim -- --seeds ${first}-${seeds.at(-1)} --scenario ${name}`;
-    if (runs.length < seeds.length) unjudged.push(name);
-    else failures.push(...missedCounters(scenario, runs).map((one) => `${replay}: most runs have not reached: ${one}`));
+    if (runs.length < seeds.length) continue;
+    failures.push(...missedCounters(scenario, runs).map((one) => `${replay}: most runs have not reached: ${one}`));
   }
-  return { reports, failures, unjudged };
+  return { reports, failures };
 }
 
 /** Each returns the `reports` of the seeds that have passed, and a text for each of the `failures`. */
 export const seedSets = {
-  release: runRelease,
-  search: runSearch,
-  fresh: (simulate, first) => runBatches(batchesOf(range(first, freshSeeds)), simulate),
+  coverage: runCoverage,
+  fresh: runFresh,
   scenarios: runScenarios,
 };

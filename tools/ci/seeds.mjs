@@ -1,32 +1,41 @@
-/** `node tools/ci/seeds.mjs SET [FIRST_SEED] [--minutes N] --json FILE`: the stages that run a set of seed-sets.mjs. */
+/** Runs a set of seed-sets.mjs in two processes, and goes on after a failed seed. It needs the build. */
 import { writeFileSync } from 'node:fs';
-import { parseArgs } from 'node:util';
+import { Argument, Command, InvalidArgumentError } from 'commander';
 import { simulate } from '../simulate.mjs';
 import { seedSets } from './seed-sets.mjs';
 
-const options = {
-  json: { type: 'string' },
-  minutes: { type: 'string', default: 'Infinity' },
-  until: { type: 'string' },
+const parsedBy = (parse) => (text) => {
+  if (Number.isSafeInteger(parse(text))) return parse(text);
+  throw new InvalidArgumentError('A seed is a whole number, and a time an ISO date.');
 };
-const { values, positionals } = parseArgs({ options, allowPositionals: true });
-const hasTime = () => performance.now() < values.minutes * 60_000 && !(Date.now() >= Date.parse(values.until));
 
-/** The time limit lets a seed finish, so that it cannot hide one that hangs. */
+const sets = `
+Sets:
+  coverage   240 fixed seeds, some twice to check determinism. While a minimum of tools/sim/coverage.ts is missed,
+             scenarios that aim at it follow, and then up to 720 seeds
+  scenarios  ten seeds of each scenario, most of which must reach its counters
+  fresh      successive seeds until the time is over, and at least one`;
+
+const program = new Command('node tools/ci/seeds.mjs')
+  .addArgument(new Argument('<set>').choices(Object.keys(seedSets)))
+  .argument('[first]', 'the first seed of scenarios and fresh', parsedBy(Number), 1)
+  .option('--until <date>', 'the time after which fresh starts no further seed', parsedBy(Date.parse))
+  .option('--json <file>', 'writes the totals and the failures')
+  .addHelpText('after', sets)
+  .parse();
+const [set, first] = program.processedArgs;
+const { until = 0, json } = program.opts();
+
 async function* simulateAndPrint(seeds, { flags }) {
-  for await (const result of simulate(hasTime() ? seeds : [], { flags })) {
-    const run = ['--seed', result.seed, ...flags].join(' ');
-    console.log(
-      result.checker ? `FAILED: npm run sim -- ${run}: ${result.checker}: ${result.message}` : `passed: ${run}`,
-    );
+  for await (const result of simulate(seeds, { flags })) {
+    const replay = ['npm run sim -- --seed', result.seed, ...flags].join(' ');
+    console.log(result.checker ? `FAILED: ${replay}: ${result.checker}: ${result.message}` : `passed: ${replay}`);
     yield result;
-    if (!hasTime()) return;
   }
 }
 
-const { reports, failures, unjudged } = await seedSets[positionals[0]](simulateAndPrint, Number(positionals[1]));
-if (reports.length === 0) failures.push('no seed has passed');
-if (unjudged?.length > 0) console.log('too few runs to judge the coverage of', unjudged.join(', '));
+const { reports, failures } = await seedSets[set](simulateAndPrint, first, () => Date.now() < until);
 const hours = reports.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 3_600_000;
-writeFileSync(values.json, JSON.stringify({ seeds: reports.length, hours, failures, unjudged }));
+if (json) writeFileSync(json, JSON.stringify({ seeds: reports.length, hours, failures }));
+console.log(['', ...failures, `${reports.length} passed, ${failures.length} failed`].join('\n'));
 process.exitCode = failures.length === 0 ? 0 : 1;

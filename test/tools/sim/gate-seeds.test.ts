@@ -1,4 +1,4 @@
-/** A few random runs of the simulation, beside the scenarios; `.ci/full` runs hundreds. */
+/** A few random runs of the simulation, beside the scenarios; the release check runs hundreds. */
 import { expect, it } from 'vitest';
 import { gateSeeds, lowRates, type SeedReport } from '../../../tools/sim/coverage.js';
 import { simulate } from '../../../tools/simulate.mjs';
