@@ -35,7 +35,10 @@ function repository({ preparation = [pack], lanes = [] }: Stages = {}, outdated?
   for (const path of ['tools/release.mjs', 'tools/ci']) cpSync(join(root, path), join(cwd, path), { recursive: true });
   writeFileSync(
     join(cwd, 'tools/ci/stages.mjs'),
-    `export const releaseCheck = ({ files }) => ((process.env.FILES = files), ${JSON.stringify({ preparation, lanes })});`,
+    `export function releaseCheck({ files }) {
+      process.env.FILES = files;
+      return ${JSON.stringify({ preparation, lanes })};
+    }`,
   );
   execFileSync('sh', ['-c', `git init -q && git add . && ${commit}`], { cwd, stdio: 'ignore' });
   return cwd;

@@ -41,7 +41,7 @@ async function runCoverage(simulate) {
   const { reports, failures } = await runBatches(batchesOf(fullSeeds.slice(0, minCoverageSeeds)), simulate);
   const repeats = await runBatches(batchesOf(repeatedSeeds.filter((seed) => seed <= minCoverageSeeds)), simulate);
   const aimedCounts = {};
-  const lacking = (repeated = []) => shortfalls(reports, repeated, 0, aimedCounts);
+  const lacking = (repeated = []) => shortfalls(reports, repeated, aimedCounts);
   for (const [counter, flags] of Object.entries(aimedRuns)) {
     if (!lacking().some((text) => text.startsWith(`${counter}:`))) continue;
     const aimed = await runBatches([{ seeds: range(1, batchSeeds), flags }], simulate);

@@ -18,12 +18,11 @@ interface Workload {
   readonly minimums: Readonly<Record<string, number | 'rare'>>;
 }
 
-/** The fixed seeds of `.ci/search`, and those that it runs twice to check determinism. */
+/** The fixed seeds of the coverage set (tools/ci/seed-sets.mjs), and those that run twice to check determinism. */
 export const fullSeeds = Array.from({ length: 720 }, (_, i) => i + 1);
 export const repeatedSeeds = fullSeeds.filter((seed) => seed % 36 === 0);
-/** Minimums for all of `fullSeeds` together. */
+/** The minimum of a rare counter, for all seeds together. */
 const minRareCount = 4;
-const minSimulatedHours = 10;
 
 const gate = { firstSeed: 10_001, seeds: 20, seedsPerWorkload: 3 };
 
@@ -203,22 +202,20 @@ export const aimedRuns: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Describes the seeds that have different traces in `reports` and in `repeats`. */
-export const nondeterministic = (reports: readonly SeedReport[], repeats: readonly SeedReport[]): string[] =>
+const nondeterministic = (reports: readonly SeedReport[], repeats: readonly SeedReport[]): string[] =>
   repeats
     .filter(({ seed, traceHash }) => reports.some((report) => report.seed === seed && report.traceHash !== traceHash))
     .map(({ seed }) => `seed ${seed} is not deterministic`);
 
 /**
- * Describes what a complete run lacks. `reports` has `fullSeeds`, and `repeats` has `repeatedSeeds`. `aimedCounts` has
- * what `aimedRuns` add to their counters.
+ * Describes what a run lacks. `reports` has the first of `fullSeeds`, and `repeats` has those of `repeatedSeeds`.
+ * `aimedCounts` has what `aimedRuns` add to their counters.
  */
 export function shortfalls(
   reports: readonly SeedReport[],
   repeats: readonly SeedReport[],
-  minHours = minSimulatedHours,
   aimedCounts: Readonly<Record<string, number>> = {},
 ): string[] {
-  const hours = reports.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 3_600_000;
   return [
     ...lowRates(reports),
     ...totalsOf(reports)
@@ -226,6 +223,5 @@ export function shortfalls(
       .filter(({ minimum, total }) => minimum === 'rare' && total < minRareCount)
       .map(({ counter, total }) => `${counter}: ${total} in all, expected at least ${minRareCount}`),
     ...nondeterministic(reports, repeats),
-    ...(hours < minHours ? [`${hours.toFixed(1)} simulated hours, expected ${minHours}`] : []),
   ];
 }

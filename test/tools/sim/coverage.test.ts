@@ -36,13 +36,12 @@ it('a rate counts only the eligible seeds', () => {
   expect(low(4, 100)).toEqual([expect.stringContaining('entries handled twice')]);
 });
 
-it('a complete run fails for a missing rare event, a trace that differs, and too little simulated time', () => {
+it('a complete run fails for a missing rare event, and for a trace that differs', () => {
   const good = reportsWith(() => ({}));
   expect(shortfalls(good, good)).toEqual([]);
-  const bad = reportsWith((seed) => ({ repaired: Number(seed <= 3) })).map((one) => ({ ...one, simulatedMs: 45_000 }));
+  const bad = reportsWith((seed) => ({ repaired: Number(seed <= 3) }));
   expect(shortfalls(bad, [{ ...good[0]!, traceHash: 'b' }])).toEqual([
     'repaired: 3 in all, expected at least 4',
     'seed 1 is not deterministic',
-    '9.0 simulated hours, expected 10',
   ]);
 });
