@@ -18,7 +18,9 @@ describe('the docs', () => {
 
   it('name only files that exist', () => {
     const named = pages.flatMap((page) =>
-      [...read(page).matchAll(/`((?:src|test|assembly|scripts|tools|build|docs)\/[^`*]*)`/g)].map(([, path]) => path!),
+      [...read(page).matchAll(/`((?:src|test|assembly|scripts|tools|build|docs)\/[^`* ]*)(?: [^`]*)?`/g)].map(
+        ([, path]) => path!,
+      ),
     );
     expect(named.length).toBeGreaterThan(60);
     expect(named.filter((path) => !existsSync(join(root, path)))).toEqual([]);

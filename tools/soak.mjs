@@ -1,27 +1,32 @@
-/**
- * `npm run soak`: runs the tests of whole clusters for any length of time, and runs completely what `npm test` samples.
- *
- *     npm run soak                     all of these: the samples, endurance, and 50 rounds
- *     npm run soak -- --whole          only what `npm test` samples
- *     npm run soak -- --endurance      only ten minutes of full load, and 50 deaths of leaders
- *     npm run soak -- --rounds 200     only this many rounds of kills; the other tests grow with it
- *     npm run soak -- --seconds 3600   only the rounds, one pass after another until the time is over
- *     npm run soak -- --applications 30   only real packages under faults (test/soak), for this many minutes
- *
- * Whole: flips each bit of a log of 64 KiB and of the vote, tries 5,000 states that a crash leaves on a disk, 2 million
- * malformed lines and frames, 5 million operations on both stores, and as many on the index of keys. Threads read the
- * kernel's memory for three minutes on each of its builds.
- *
- * Endurance: there is no election under full load, directories and memory stay small, and writes resume after the death
- * of a leader.
- *
- * A pass runs three files of test/cluster: durability (no acknowledged write is lost while nodes are killed), bank
- * (the sum is right in every audit) and linearizable (no client sees anything impossible). Exits with 1 at the first
- * failure.
- */
+/** `npm run soak`: runs the tests of whole clusters for any length of time, and in full what other tests sample. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+
+const usage = `  npm run soak                     all of these: the samples, endurance, and 50 rounds
+  npm run soak -- --whole          only what the tests sample
+  npm run soak -- --endurance      only ten minutes of full load, and 50 deaths of leaders
+  npm run soak -- --rounds 200     only this many rounds of kills; the other tests grow with it
+  npm run soak -- --seconds 3600   only the rounds, one pass after another until the time is over
+  npm run soak -- --applications 30   only real packages under faults (test/soak), for this many minutes
+
+Whole: flips each bit of a log of 64 KiB and of the vote, tries 5,000 states that a crash leaves on a disk, 2 million
+malformed lines and frames, 5 million operations on both stores, and as many on the index of keys. Threads read the
+kernel's memory for three minutes on each of its builds.
+
+Endurance: there is no election under full load, directories and memory stay small, and writes resume after the death
+of a leader.
+
+A pass runs three files of test/cluster: durability (no acknowledged write is lost while nodes are killed), bank
+(the sum is right in every audit) and linearizable (no client sees anything impossible). Exits with 1 at the first
+failure.
+
+Applications: the workloads of test/soak/workloads/ run at once on three nodes that are told they have 512 MiB each. The
+faults are kills, freezes, rolling restarts, an emptied member and changes of the memory limit; each comes at least
+once. At least 99 % of the attempts that begin outside fault windows must succeed. A window lasts from a fault, or the
+start, until four seconds after all nodes serve again, and the next fault waits for the required attempts, so that it
+cannot excuse a hang. A failed run keeps a directory with the nodes' data and logs, and driver.log with the times of all
+faults and errors. With SOAK_SPILL=1, the nodes spill every value.`;
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const lasting = ['test/cluster/endurance.load.test.ts'];
@@ -51,6 +56,7 @@ function options() {
       applications: number,
       whole: flag,
       endurance: flag,
+      help: flag,
     };
     return parseArgs({ options }).values;
   } catch (error) {
@@ -69,7 +75,11 @@ function pass(variables, files = clusters) {
   return new Promise((resolve) => child.once('exit', (code) => resolve(code ?? 1)));
 }
 
-const { rounds, seconds, whole, endurance, applications } = options();
+const { rounds, seconds, whole, endurance, applications, help } = options();
+if (help) {
+  console.log(usage);
+  process.exit(0);
+}
 if (applications !== undefined) {
   const variables = { SOAK_APPLICATION_MINUTES: String(positive('applications', applications)) };
   process.exit(await pass(variables, ['test/soak/applications.load.test.ts']));

@@ -1,6 +1,7 @@
 /**
  * One real node with 512 MiB and a full store serves every case of cases.ts, without a restart, and then all at once.
  * No client may fail, and small requests of each protocol must go on meanwhile. Select cases with `-t`.
+ * The case with all at once needs an idle machine, because a small request has only 10 s.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** Commands of Redis 8. `npm run test:redis-diff` compares them with a real one, which CI lacks. */
+/** Commands of Redis 8. `node tools/redis-diff.mjs` compares them with a real one, which CI lacks. */
 import { expect, it } from 'vitest';
 import { Queues } from './collections/queues.js';
 

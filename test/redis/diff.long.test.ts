@@ -1,4 +1,4 @@
-/** The part of `npm run test:redis-diff` that the tests can afford: one case of each large family, and geo. */
+/** The part of `node tools/redis-diff.mjs` that the tests can afford: one case of each large family, and geo. */
 import { expect, it } from 'vitest';
 import { run } from './diff.js';
 import { largeFamilies } from './generators/large.js';

@@ -1,9 +1,9 @@
 /**
- * `npm run test:redis-diff`: sends the same random commands to a real `redis-server` and to a node, in RESP2 and RESP3,
- * and compares the replies, and in half of the cases the events. A case with a difference is made as short as possible
- * and printed, in the format of cases/. The run ends with a table of the large sizes that it has reached.
+ * `node tools/redis-diff.mjs`: sends the same random commands to a real `redis-server` and to a node, in RESP2 and
+ * RESP3, and compares the replies, and in half of the cases the events. A case with a difference is made as short as
+ * possible and printed, in the format of cases/. The run ends with a table of the large sizes that it has reached.
  *
- *     npm run test:redis-diff -- --commands 100000 --seed 1 --family lists,strings
+ *     node tools/redis-diff.mjs --commands 100000 --seed 1 --family lists,strings
  */
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

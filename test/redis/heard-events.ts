@@ -1,4 +1,4 @@
-/** The events of a case of `npm run test:redis-diff`, as a subscriber gets them. */
+/** The events of a case of `node tools/redis-diff.mjs`, as a subscriber gets them. */
 import { request } from './fixtures.js';
 import { RespConnection } from './play.js';
 import type { RandomStep } from './random-requests.js';

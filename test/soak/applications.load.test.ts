@@ -2,7 +2,8 @@
  * The soak test of applications: three real nodes with little memory serve all workloads at once, under faults. It
  * looks for bugs where features meet. Verdicts rest on counts and generous bounds; pauses and rates are only printed.
  *
- * Each file in workloads/ exports `start`, a `Workload`. A failed run keeps its directory.
+ * Each file in workloads/ exports `start`, a `Workload`. Each step of `task.every` is one attempt, and must reject
+ * unless it was served. `npm run soak -- --help` describes the faults and the verdict.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { appendFileSync, readdirSync, renameSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:application`: the traffic of a web service, beside Redis. Concurrent handlers share a few connections,
+ * `tools/bench application`: the traffic of a web service, beside Redis. Concurrent handlers share a few connections,
  * so each connection carries a mix of commands. Commands per log entry show how well that mix shares commits.
  */
 import { existsSync } from 'node:fs';
@@ -163,7 +163,7 @@ function builtProgram(directory: string): string {
   throw new InvalidArgumentError(`There is no ${path}. Run "npm run build" in that checkout.`);
 }
 
-const program = new Command('npm run bench:application --')
+const program = new Command('tools/bench application')
   .description('Measures the mixed traffic of a web service on three nodes and on Redis, alternately.')
   .option('--connections <n>', 'connections that the handlers share', positive, 2)
   .option('--handlers <n>', 'concurrent request handlers', positive, 200)

@@ -1,7 +1,7 @@
 /**
- * `node build/tools/compare/store-builds.js DIRECTORY [KEYS]`: compares the kernel with that of another checkout, which
+ * `tools/bench store DIRECTORY [KEYS]`: compares the kernel with that of another checkout, which
  * is built, on the rows of `distributed bench store`, by default with a million keys. Replies and state hashes must be
- * the same. Releases up to 0.6 report wall time, so compare with them only on an idle machine.
+ * the same.
  *
  * The speed of a shared machine changes from second to second. So the two alternate in short rounds, and a row's ratio
  * is the median of the ratios within each round.

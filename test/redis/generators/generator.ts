@@ -1,4 +1,4 @@
-/** What a family of commands gives to `npm run test:redis-diff`, and the arguments that families share. */
+/** What a family of commands gives to `node tools/redis-diff.mjs`, and the arguments that families share. */
 import type { Dice } from '../../store/dice.js';
 import { elementsOf } from '../replies.js';
 

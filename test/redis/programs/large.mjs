@@ -6,6 +6,10 @@
  * Several addresses are a cluster, of which a follower is asked; one is a `redis-server`. A case without a size has its
  * full size, and all run if none is named. Each must succeed at its first call and without an election. It prints a
  * line of JSON: its time, and the longest waits of another client, in ms.
+ *
+ * The full sizes take minutes and leave their queues behind, so give them a cluster of their own; on a busy machine,
+ * raise its `--script-timeout`. `node scripts/packages.mjs test/redis` installs the packages. For a comparison, start
+ * `redis-server` with `--appendonly yes --appendfsync always --busy-reply-threshold 600000`.
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';

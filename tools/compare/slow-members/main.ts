@@ -1,5 +1,5 @@
 /**
- * `npm run bench:slow-members -- [--rounds N] [PATTERN]`: the latency of a client whose node becomes slow, beside etcd.
+ * `tools/bench slow-members [--rounds N] [PATTERN]`: the latency of a client whose node becomes slow, beside etcd.
  * docs/benchmarks.md has the method. It fails if a call of `connect` fails, or if `status` does not name the slow
  * member alone.
  */
