@@ -25,8 +25,7 @@ export function firstStartObstacle(
   const found = neighbours(disk, dataDir).find(
     (one) => unlessUnreadable(() => readMeta(disk, one, crc32c))?.nodeId === id,
   );
-  // The copy may be inside the data directory, and would be deleted with it.
-  const remedy = `to use it, move it elsewhere, and only then to ${dataDir}; to start without it, move it away`;
+  const remedy = 'to use it, make that the data directory; for a new node, choose another one';
   return found && `${dataDir} has no data, but ${found} has that of node ${id}; ${remedy}`;
 }
 

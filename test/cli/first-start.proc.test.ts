@@ -45,8 +45,9 @@ it.each([
 it('a node with data starts despite empty members and quotes, but not with an empty directory variable', async () => {
   const { cwd, start } = await place();
   expect(await start({})).toBe('ready');
-  expect(await start({ DISTRIBUTED_DATA_DIR: '' })).toMatch(/^2 .*DISTRIBUTED_DATA_DIR is empty/);
-  expect(await start({ DISTRIBUTED_DATA_DIR: 'data' })).toMatch(/^2 .*node-1 has that of node 1/);
+  expect(await start({ DISTRIBUTED_DATA_DIR: '' })).toMatch(/^2 .*is empty.*the data is in .*node-1: unset/);
+  expect(await start({ DISTRIBUTED_DATADIR: 'vol' })).toMatch(/^2 .*is unknown; the data is in .*node-1: unset/);
+  expect(await start({ DISTRIBUTED_DATA_DIR: 'data' })).toMatch(/^2 .*node-1 has that of node 1; to use it, make/);
   renameSync(join(cwd, 'data/node-1'), join(cwd, '"vol"'));
   expect(await start({ DISTRIBUTED_DATA_DIR: '"vol"', DISTRIBUTED_PEERS: '', DISTRIBUTED_CACHE: '"a"' })).toBe('ready');
 });
@@ -86,7 +87,10 @@ it('up refuses the same mistakes, and runs beside a single node', async () => {
   expect(await start({ DISTRIBUTED_DATADIR: 'vol' }, up)).toMatch(/^1 .*rename it to DISTRIBUTED_DATA_DIR/);
   expect(await start({}, [...up, '--data-dir=~/vol'])).toMatch(/^1 .*has a leading ~/);
   expect(readdirSync(cwd)).toEqual([]);
-  expect([await start({}, up), await start({})]).toEqual(['ready', 'ready']);
+  expect(await start({}, up)).toBe('ready');
+  expect(await start({ DISTRIBUTED_DATA_DIR: '' }, up)).toMatch(/^2 .*the data is in data.up: unset/);
+  expect(await start({}, [...up, '--data-dir=data'])).toMatch(/^2 .*to use it, pass --data-dir data.up;/);
+  expect(await start({})).toBe('ready');
 });
 
 it.each([

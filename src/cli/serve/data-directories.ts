@@ -6,6 +6,7 @@ import { readBootstrap } from '../../log/bootstrap-record.js';
 import { readMeta } from '../../log/meta.js';
 import type { BootstrapRecord } from '../../log/types.js';
 import { crc32c } from '../../store/crc32c.js';
+import { CliError } from '../../terminal/report.js';
 
 export const nodeDirOf = (dataDir: string, id: number): string => join(dataDir, `node-${id}`);
 
@@ -46,6 +47,18 @@ function nodesIn(dataDir: string): number[] {
     .flatMap((name) => /^node-([1-9]\d*)$/.exec(name)?.[1] ?? [])
     .map(Number);
   return ids.sort((a, b) => a - b);
+}
+
+/** Whether `dataDir` has the directory of a node that belongs to a cluster. */
+export const hasNodes = (dataDir: string): boolean => membersBeyond(dataDir, 0).length > 0;
+
+/** Keeps `up` from starting a new cluster because its path lacks one level. */
+export function refuseNestedCluster(dataDir: string): void {
+  const found = !hasNodes(dataDir) && namesIn(dataDir).find((name) => hasNodes(join(dataDir, name)));
+  if (!found) return;
+  const inner = join(dataDir, found);
+  const remedy = `to use it, pass --data-dir ${inner}; for a new cluster, pass another directory`;
+  throw new CliError(`${dataDir} has no data, but ${inner} has that of a cluster; ${remedy}`, 2);
 }
 
 /** Ids above `count` of nodes that belong to a cluster. */

@@ -18,25 +18,35 @@ const prefix = 'DISTRIBUTED';
 const isEmpty = (flag: string): boolean =>
   process.env[variableOf(flag)] === '' && !process.argv.some((arg) => arg.split('=')[0] === `--${flag}`);
 
-export function refuseEmptyVariables(...flags: readonly string[]): void {
-  const flag = flags.find(isEmpty);
-  if (flag === undefined) return;
-  const problem = `${variableOf(flag)} is empty, which could start a new cluster by accident`;
-  throw new CliError(`${problem}; give it a value, or unset it for the default`, 2);
+/** `remedy` replaces the usual one. */
+function refuseEmpty(flag: string, remedy = 'give it a value, or unset it for the default'): void {
+  if (isEmpty(flag))
+    throw new CliError(`${variableOf(flag)} is empty, which could start a new cluster by accident; ${remedy}`, 2);
 }
+
+/** The remedy for a mistake in the variable of the data directory, if correcting it would leave data behind. */
+const remedyWithDataIn = (directory: string, hasData: boolean): string | undefined =>
+  hasData ? `the data is in ${directory}: unset the variable, or move that data before you correct it` : undefined;
+
+export const refuseEmptyDataDir = (directory: string, hasData: boolean): void =>
+  refuseEmpty('data-dir', remedyWithDataIn(directory, hasData));
 
 /** Throws if a variable is misspelled, or if an empty one would decide which cluster the node belongs to. */
 export function checkVariables({ id, dataDir, peers, join, ephemeral }: Options): void {
   const known = [...flagsOf(optionTable).flatMap(({ envVar }) => envVar ?? []), variableOf('ports')];
+  const hasData = !ephemeral && bootstrapIn(dataDir) !== undefined;
   for (const name of Object.keys(process.env).filter((one) => process.env[one] && !isServiceLink(one))) {
     // Windows ignores the case of names.
     const meant = meantBy(process.platform === 'win32' ? name.toUpperCase() : name, known);
-    if (meant) throw new CliError(`the variable ${name} is unknown; rename it to ${meant}, or unset it`, 2);
+    if (!meant) continue;
+    const remedy = meant === variableOf('data-dir') ? remedyWithDataIn(dataDir, hasData) : undefined;
+    throw new CliError(`the variable ${name} is unknown; ${remedy ?? `rename it to ${meant}, or unset it`}`, 2);
   }
   if (ephemeral) return;
-  refuseEmptyVariables('data-dir');
-  if (bootstrapIn(dataDir)) return;
-  refuseEmptyVariables('id', ...(peers || join ? [] : ['peers', 'join', ...(id === 1 ? [] : ['first-node'])]));
+  refuseEmptyDataDir(dataDir, hasData);
+  if (hasData) return;
+  for (const flag of ['id', ...(peers || join ? [] : ['peers', 'join', ...(id === 1 ? [] : ['first-node'])])])
+    refuseEmpty(flag);
 }
 
 /** The node's variable that `name` narrowly misses. Other names may belong to clients or to other programs. */
@@ -45,7 +55,9 @@ function meantBy(name: string, known: readonly string[]): string | undefined {
   if (editDistance(head, prefix) > 1 || known.includes(name)) return undefined;
   const knownTails = known.map((one) => one.slice(prefix.length + 1));
   // The data directory goes by many names: DATA, DATA_PATH, DATA_DIRECTORY.
-  const nearest = /^DATA(_|$)/.test(tail) ? 'DATA_DIR' : nearestName(tail, knownTails);
+  const nearest = /^DATA(_(PATH|DIRECTORY|FOLDER|ROOT|HOME|VOLUME))?$/.test(tail)
+    ? 'DATA_DIR'
+    : nearestName(tail, knownTails);
   return nearest && `${prefix}_${nearest}`;
 }
 
