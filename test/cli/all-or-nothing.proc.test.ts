@@ -76,6 +76,7 @@ const harmless = ['GET text', 'SET text y NX', 'HGETALL hash', 'KEYS w:', 'PING'
 const failures = [
   ...['INCR text', 'HINCRBY hash text 1', 'LPUSH text a', 'GET hash', 'SET w:a', 'SET w:a 1 EX never', 'SETT w:a 1'],
   ...['BEGIN', 'FLUSHALL', 'SELECT 1', 'SET w:a "\\q"', 'ROLLBACK now', 'REPLIES', 'SEQ 1 SET w:a 1'],
+  ...['COMMIT now', 'COMMIT IFVALUE text'],
 ];
 const transactions = fc.record({
   commands: fc.array(fc.constantFrom(...writes, ...harmless), { maxLength: 4 }),

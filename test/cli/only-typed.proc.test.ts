@@ -35,6 +35,7 @@ async function open(args = ['cli', address]): Promise<PseudoTerminal> {
 const foreignTexts = [
   ['RESP', '*3\r\n$3\r\nSET\r\n$1\r\na\r\n$8\r\nFLUSHALL\r\n'],
   ['the output of etcdctl get', 'jobs/next\nFLUSHALL\n'],
+  ['a dump of memcached', 'set k 0 0 9\r\nDEL users\r\n'],
   ['prose', 'Never run this:\n\n    FLUSHALL\n'],
   ['YAML', 'set: |\n  DEL users\n'],
   ['a refused SELECT', 'SELECT 99\nFLUSHDB\n'],

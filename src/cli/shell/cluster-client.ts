@@ -21,7 +21,7 @@
  *   `ERR aborted` until a COMMIT, a ROLLBACK or the next BEGIN.
  * - COMMIT and EXEC wait for all earlier replies, and are sent as ROLLBACK after an error (transaction.ts).
  * - Nothing is sent after a COMMIT with arguments before its reply. A ROLLBACK follows an error, because the node may
- *   not have understood the line.
+ *   not have understood the line. A malformed COMMIT ends nothing, so the transaction then counts as lost.
  *
  * ## SELECT
  *
@@ -140,6 +140,7 @@ const newline = Buffer.from('\n');
 const noLeaderMs = 1_000;
 const staleReadHint = 'this node may be behind your earlier reads: GET key STALE reads what it has';
 const { beginRefused } = messages;
+const malformedCommit = 'ERR aborted the transaction was rolled back at a malformed COMMIT; begin it again';
 const rollback = Buffer.from('ROLLBACK');
 const ok = Buffer.from('OK');
 const unblockedReply = Buffer.from('ERR interrupted the wait was ended; nothing was done');
@@ -379,7 +380,9 @@ export class ClusterClient {
   get #awaitsPrevious(): boolean {
     if (this.#nextToSend === this.#head) return false;
     const previous = this.#items[this.#nextToSend - 1]!;
-    return previous.selects !== undefined || previous.kind === 'begin' || mayNotEnd(previous);
+    return (
+      previous.selects !== undefined || previous.kind === 'begin' || mayNotEnd(previous) || isMalformedEnd(previous)
+    );
   }
 
   /** What must precede the line, if anything: an internal command, or a `wait` for earlier replies. */
@@ -478,9 +481,11 @@ export class ClusterClient {
     this.#handlers.drain();
   }
 
-  #trackTransaction({ kind, line, answer, isRefused }: PendingLine, reply: string): void {
+  #trackTransaction(item: PendingLine, reply: string): void {
+    const { kind, line, answer, isRefused } = item;
     if (kind === 'commit' || kind === 'rollback') {
       this.inTransaction = false;
+      if (isMalformedEnd(item)) this.#abortReply = malformedCommit;
     } else if (this.inTransaction) {
       if (isErrorReply(reply)) this.#failedLine ??= line;
     } else if (kind === 'begin' && (answer === undefined || isRefused)) {
@@ -707,6 +712,7 @@ function refused(line: Buffer, answer: string): PendingLine {
 }
 
 const mayNotEnd = ({ kind, line }: PendingLine): boolean => kind === 'commit' && hasArguments(line);
+const isMalformedEnd = ({ rollbackReply }: PendingLine): boolean => rollbackReply?.startsWith('ERR syntax ') === true;
 
 /** Replies of a node that has no leader or no connection to a majority, or that is about to stop. */
 const lacksLeader = /^(?:ERR (?:no-leader|timeout|stopping|lost)|UNKNOWN timeout) /;

@@ -13,11 +13,15 @@ export const commandNames = [...[...lineCommands, ...streamCommands].map(({ name
 
 const knownNames: ReadonlySet<string> = new Set(commandNames);
 const firstWord = /^[ \t]*("?)([\w-]+)\1(?=[ \t\r]|$)/;
-const maxStartBytes = 64;
+/** A storage command of memcached, whose next line is a value. */
+const memcachedWrite = /^(?:set|append|cas) \S+ \d+ -?\d+ \d+/;
+/** A key of memcached has up to 250 bytes. */
+const maxStartBytes = 320;
 
 /** Whether the line is a SELECT, or begins with no known command. A newer node may know it, so the node decides. */
 export function mustSucceed(line: Buffer): boolean {
   const start = line.toString('latin1', 0, maxStartBytes);
+  if (memcachedWrite.test(start)) return true;
   return nameOf(start) === 'SELECT' || !knownNames.has(firstWord.exec(start)?.[2]?.toUpperCase() ?? '');
 }
 
