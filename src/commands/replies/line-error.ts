@@ -39,10 +39,12 @@ const sharedCodes = [
   ...['timeout', 'stopping', 'lost'].map((code) => `UNKNOWN ${code} `),
 ];
 
-/** These codes describe the node or the session, and make a client send the command again. */
-const retryableCodes = [
+/** These codes describe the node or the session. Most make a client send the command again. */
+const nodeCodes = [
   'UNKNOWN ',
-  ...['no-leader', 'timeout', 'stopping', 'lost', 'disk-full', 'session', 'order'].map((code) => `ERR ${code} `),
+  ...['no-leader', 'timeout', 'stopping', 'lost', 'disk-full', 'session', 'order', 'unsupported'].map(
+    (code) => `ERR ${code} `,
+  ),
 ];
 
 const hasCode = (line: string, codes: readonly string[]): boolean => codes.some((code) => line.startsWith(code));
@@ -61,7 +63,7 @@ export function failureLine(failure: Failure): string {
     return `UNKNOWN failed the script's earlier writes and messages stay: ${withoutErr(text)}`;
   const line = lineErrorByRespText.get(text) ?? lineOfText(text);
   // A script has already run, so a client must not send it again. Codes such as `wrong-type` are kept.
-  return failure instanceof ScriptFailure && hasCode(line, retryableCodes) ? withCode('failed', text) : line;
+  return failure instanceof ScriptFailure && hasCode(line, nodeCodes) ? withCode('failed', text) : line;
 }
 
 function lineOfText(text: string): string {
