@@ -15,6 +15,9 @@ import { F_LAST, F_COMMAND_STATS, OWN } from '../layout';
 export const COMMAND_COUNTS: usize = F_COMMAND_STATS + 8;
 export const ERROR_COUNTS: usize = COMMAND_COUNTS + 512 * 8;
 
+/** The host identifies a RESP command by this number plus its index in the table. */
+export const RESP_BASE: u32 = 256;
+
 /** Placeholder ID for a command too large for the front. Only the host sees its name and counts it. */
 export const LARGE_COMMAND: u32 = 255;
 

@@ -9,9 +9,6 @@ import { argAt, argCount } from './input/arg-list';
 import { F_SCRATCH, OWN } from '../layout';
 import { Arg } from './input/arg';
 
-/** The host identifies a RESP command by this number plus its index in the table. */
-export const RESP_BASE: u32 = 256;
-
 /** Asks the host to authorize a command. Returns 0 if allowed, or a `Refusal` (src/protocol/permissions.ts). */
 // @ts-ignore: decorator
 @external("env", "authorize")

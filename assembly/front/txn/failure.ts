@@ -8,11 +8,10 @@
  * Invariant: while a connection has a transaction, it has no unanswered request from before the BEGIN. So every error
  * that it gets belongs to that transaction.
  */
-import { currentCommand, lastCommand } from '../command-stats';
+import { currentCommand, lastCommand, RESP_BASE } from '../command-stats';
 import { conn, Connection, connIdle, Flag } from '../conn';
 import { heapAllocate, heapFree } from '../heap';
 import { NO_SLOT, outputAt, putText, replyBytes, replySlot } from '../output';
-import { RESP_BASE } from '../permissions';
 import { commandAtIndex } from '../redis/names';
 import { commandWithCode } from '../text';
 import { ARGS_BASE } from '../../layout';
