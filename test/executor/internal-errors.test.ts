@@ -1,4 +1,5 @@
 /** A bug that a request meets is logged and counted, gets a true reply, and stops no node. */
+
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { Keyspace } from '../../src/commands/keyspace.js';
 import { ResultWriter } from '../../src/executor/batch.js';
@@ -6,6 +7,7 @@ import { Dispatcher } from '../../src/executor/dispatcher.js';
 import { ReadSet } from '../../src/executor/long/read-set.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { RoundWriter } from '../../src/store/rounds.js';
+import { keepPipelinesWhole } from '../support/sim-clusters.js';
 
 let cluster: SimCluster;
 beforeEach(async () => {
@@ -62,6 +64,7 @@ it.each([
 
 it('an error that belongs to no single request refuses the whole round', async () => {
   await ask('RPUSH list bad');
+  keepPipelinesWhole(cluster);
   plant(ResultWriter.prototype, 'batch');
   expect(await ask('LPOP list', 'RPUSH other x')).toEqual([refused, refused]);
   await expectReported(2);

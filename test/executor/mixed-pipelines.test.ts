@@ -1,9 +1,11 @@
 /** Pipelines that mix string commands, collections and messages: they share commits, and keep their order. */
+
 import { describe, expect, it } from 'vitest';
 import type { Db } from '../../src/client/db/db.js';
 import { messages } from '../../src/protocol/commands.js';
 import { Queues } from '../commands/collections/queues.js';
 import { RawClient } from '../server/clients/raw-client.js';
+import { keepPipelinesWhole } from '../support/sim-clusters.js';
 import { Wire } from './wire.js';
 
 const times = <T>(length: number, make: (n: number) => T): T[] => Array.from({ length }, (_, n) => make(n));
@@ -92,6 +94,7 @@ describe('a PUBLISH in a pipeline', () => {
 describe('a line-protocol command in an executor run', () => {
   it('a read that times out gets the read timeout error, even between writes', async () => {
     const cluster = await Queues.start('timeout');
+    keepPipelinesWhole(cluster);
     cluster.partition(cluster.node(2));
     const { writeTimeout, readTimeout } = messages;
     const replies = await new Wire(cluster, 'line').together(['HSET h f v', 'GET k', 'SET k v', 'HGET h f']);

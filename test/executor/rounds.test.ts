@@ -1,9 +1,11 @@
 /** The executor across nodes: batches, the leader's rounds, and what the node that was asked makes of them. */
+
 import { describe, expect, it, vi } from 'vitest';
 import { Keyspace } from '../../src/commands/keyspace.js';
 import { scriptTask } from '../../src/executor/long/task.js';
 import { SimCluster, type SimNode, type StoreKind } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
+import { keepPipelinesWhole } from '../support/sim-clusters.js';
 
 const script = (source: string, ...keys: readonly string[]) =>
   ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');
@@ -170,6 +172,7 @@ describe('rounds', () => {
 
   it('the first scripts of a run are answered before the later scripts have run', async () => {
     const cluster = await start('early replies');
+    keepPipelinesWhole(cluster);
     const client = cluster.client(cluster.node(1), 'resp');
     const runs = vi.spyOn(Keyspace.prototype, 'finish');
     const slow = script("for i = 1, 50000 do end return redis.call('incr', KEYS[1])", 'n');

@@ -153,10 +153,7 @@ describe.each(builds)('the RESP request parser of the %s kernel', (build) => {
     const small = new TestFront(build, { maxValue: 1000, maxLine: 5000 });
     const ping = array('PING');
     const long = Buffer.concat([array('SET', 'k', 'v'.repeat(1001)), ping]);
-    const expected = [
-      '-ERR value of 1001 bytes; the limit is 1048576; an upgrade of all members raises that',
-      ['PING'],
-    ];
+    const expected = ['-ERR value of 1001 bytes; the limit is 1048576', ['PING']];
     expect(split(small, long).found).toEqual(expected);
     const input = new Input(small);
     for (let at = 0; at < long.length - ping.length; at += 7) {
@@ -167,7 +164,7 @@ describe.each(builds)('the RESP request parser of the %s kernel', (build) => {
     expect(input.found).toEqual(expected);
     const many = array('MSET', ...Array.from({ length: 6 }, () => 'v'.repeat(1000)), 'w'.repeat(1001));
     expect(split(small, many, ping).found).toEqual([
-      '-ERR request of more than 8388608 bytes; it was skipped; an upgrade of all members raises that',
+      '-ERR request of more than 8388608 bytes; it was skipped',
       ['PING'],
     ]);
   });
@@ -242,11 +239,7 @@ const replies: [string, Buffer, string, string?][] = [
   ],
   ['an error', outcome(7, 19), '-ERR value is not an integer or out of range\r\n'],
   ['an error with a word', outcome(8, numberOf('badMark'), 1, '\r'), "-ERR Protocol error: expected '$', got ' '\r\n"],
-  [
-    'an error with a number',
-    outcome(9, 10, 2_000_000n),
-    '-ERR value of 2000000 bytes; the limit is 1048576; an upgrade of all members raises that\r\n',
-  ],
+  ['an error with a number', outcome(9, 10, 2_000_000n), '-ERR value of 2000000 bytes; the limit is 1048576\r\n'],
   [
     'a reply that is too long',
     bytes('x'.repeat(9_000_000)),

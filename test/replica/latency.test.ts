@@ -15,8 +15,8 @@ const oneWay = (roundTripMs: number) => ({
 });
 
 /** Three nodes, of which the first leads. */
-async function start(roundTripMs = 1, clientsMs = 0.2): Promise<SimCluster> {
-  const cluster = new SimCluster('latency', ['wasm', 'wasm', 'wasm']);
+async function start(roundTripMs = 1, clientsMs = 0.2, seed = 'latency'): Promise<SimCluster> {
+  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
   for (const node of cluster.nodes) cluster.start(node, node.id === 1 ? {} : { electionMs: [20_000, 30_000] });
   for (const node of cluster.nodes)
     while (!(await cluster.ask(node, 'STATUS'))?.includes(`"version":{"active":${versions.newest}`))
@@ -64,8 +64,8 @@ async function waiting(cluster: SimCluster, ids: readonly number[], load: Load, 
 }
 
 /** The mean latency of requests that arrive as a Poisson process, for 800 ms. */
-async function independent(ids: readonly number[], load: Load, perMs: number): Promise<number> {
-  const cluster = await start();
+async function independent(ids: readonly number[], load: Load, perMs: number, seed: string): Promise<number> {
+  const cluster = await start(1, 0.2, seed);
   const senders = await connect(cluster, ids, load, 90);
   const latencies: number[] = [];
   let sent = 0;
@@ -75,6 +75,13 @@ async function independent(ids: readonly number[], load: Load, perMs: number): P
   }
   await cluster.until(() => latencies.length === sent);
   return mean(latencies);
+}
+
+/** With clients on all nodes, one run varies by a twentieth with the phases in which the nodes' cycles happen to start. */
+async function meanOverSeeds(ids: readonly number[], run: (seed: string) => Promise<number>): Promise<number> {
+  const results = [await run('latency')];
+  for (let n = 2; ids.length === 3 && n <= 8; n++) results.push(await run(`latency ${n}`));
+  return mean(results);
 }
 
 const withoutGathering = () => vi.spyOn(Gathering.prototype, 'holds').mockReturnValue(false);
@@ -93,10 +100,12 @@ describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
     roundTripMs,
     clientsMs,
   }) => {
-    const cluster = await start(roundTripMs, clientsMs);
-    const alone: number[] = [];
-    for (const id of ids) alone.push(await waiting(cluster, [id], load, 1));
-    const ratio = (await waiting(cluster, ids, load, 50)) / mean(alone);
+    const ratio = await meanOverSeeds(ids, async (seed) => {
+      const cluster = await start(roundTripMs, clientsMs, seed);
+      const alone: number[] = [];
+      for (const id of ids) alone.push(await waiting(cluster, [id], load, 1));
+      return (await waiting(cluster, ids, load, 50)) / mean(alone);
+    });
     expect(ratio).toBeLessThanOrEqual(1.3);
   });
 
@@ -109,9 +118,9 @@ describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
     ids,
     perMs,
   }) => {
-    const gathered = await independent(ids, load, perMs);
+    const gathered = await meanOverSeeds(ids, (seed) => independent(ids, load, perMs, seed));
     withoutGathering();
-    const ratio = gathered / (await independent(ids, load, perMs));
+    const ratio = gathered / (await meanOverSeeds(ids, (seed) => independent(ids, load, perMs, seed)));
     expect(ratio).toBeLessThanOrEqual(1.1);
   });
 });

@@ -64,7 +64,7 @@ describe('the read barrier', () => {
     store.deferredConnections = 3;
     barrier.start(0);
     expect(barrier.evaluate(0)).toBe(true);
-    barrier.onReadIndex(1, 0, undefined);
+    barrier.onReadIndex(1, 0, 0);
     expect(barrier.evaluate(0)).toBe(true);
     store.gatheredReads = 1;
     barrier.start(1);
@@ -172,27 +172,6 @@ describe('the read barrier', () => {
     barrier.onReadIndex(1, 7, 450);
     barrier.evaluate(11);
     expect(store.log.pop()).toBe('evaluated');
-  });
-
-  it('if the leader reports no log time, a batch waits for the next entry, which also serves batches that follow soon', () => {
-    const { store, barrier } = setUp();
-    Object.assign(store, { gatheredReads: 1, applied: 7, slices: 9, readsShowTime: true });
-    const ask = (id: number, now: number) => {
-      store.gatheredReads = 1;
-      store.slices = 1;
-      barrier.start(now);
-      barrier.onReadIndex(id, store.applied, undefined);
-      barrier.evaluate(now);
-    };
-    ask(1, 0);
-    expect(store.log.pop()).toBe('time wanted');
-    store.applied = 8;
-    barrier.evaluate(5);
-    expect(store.log.pop()).toBe('evaluated');
-    ask(2, 99);
-    expect(store.log.pop()).toBe('evaluated');
-    ask(3, 100);
-    expect(store.log.pop()).toBe('time wanted');
   });
 
   it('falls back to the current log time if no entry arrives, and later batches skip the wait until an entry arrives', () => {

@@ -75,7 +75,8 @@ describe.each([
     ask('BEGIN');
     execute('SETRANGE', 'big', '40', '!');
     expect(ask('GET big', 'PERSIST big', 'MGET big')).toEqual([quoted, '(integer) 1', `[${quoted}]`]);
-    expect(ask('INCR big', `CAS big ${text} x`, 'COMMIT').join()).toMatch(/^ERR not-an-integer.*,OK,ERR conflict/);
+    expect(ask(`CAS big ${text} x`, 'COMMIT').join()).toMatch(/^OK,ERR conflict/);
+    expect(ask('BEGIN', 'INCR big', 'ROLLBACK')[1]).toMatch(/^ERR not-an-integer/);
     expect(ask('BEGIN', 'PERSIST big', 'COMMIT', 'GET big')[3]).toContain('j!b');
   });
 });

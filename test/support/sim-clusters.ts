@@ -1,9 +1,11 @@
 /** Simulated clusters for the tests of membership. */
+
 import { expect } from 'vitest';
 import type { NodeOptions } from '../../src/config/options.js';
 import type { ClusterStatus } from '../../src/protocol/cluster.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { SimDisk } from '../../src/sim/disk.js';
+import { calm } from '../../src/sim/network.js';
 
 export const kinds = ['wasm', 'js', 'wasm', 'js', 'wasm'] as const;
 export const aloneOptions = { peers: undefined } as const;
@@ -115,4 +117,9 @@ export class Load {
       }
     }
   }
+}
+
+/** From now on, what a client sends at once also arrives at once. */
+export function keepPipelinesWhole({ world }: SimCluster): void {
+  world.network.conditions = { ...calm, delayMs: [0.5, 0.5], splitChance: 0, joinChance: 1 };
 }

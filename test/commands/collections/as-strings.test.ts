@@ -51,7 +51,7 @@ describe.each([
       '(nil)',
     ]);
     expect(h.send(slot, 'SET a 1\nGET h\nMGET h s\n')).toBe(`OK\n${wrong}\n[null,"text"]\n`);
-    expect(lines('BEGIN', ...reads, 'MGET h', 'COMMIT')).toEqual(['OK', wrong, wrong, wrong, '[null]', 'OK']);
+    expect(lines('BEGIN', ...reads, 'MGET h', 'ROLLBACK')).toEqual(['OK', wrong, wrong, wrong, '[null]', 'OK']);
     expect(lines('SESSION', 'SEQ 1 INCR h')[1]).toBe(wrong);
     expect(held()).toEqual(before);
     expect(lines('SET h 1', 'SEQ 1 INCR h', 'INCR h')).toEqual(['OK', wrong, '(integer) 2']);
@@ -59,7 +59,7 @@ describe.each([
 
   it.each([
     [['PERSIST h']],
-    [['BEGIN', 'PERSIST h', 'GET h', 'COMMIT']],
+    [['BEGIN', 'PERSIST h', 'GET h', 'ROLLBACK', 'BEGIN', 'PERSIST h', 'MGET h', 'COMMIT']],
   ])("preserves a collection's type and pages through %j", (sent) => {
     const { store, lines, held } = start();
     expect(lines(...sent).join()).not.toContain('secret');
@@ -116,12 +116,8 @@ describe('the kernel', () => {
     const { h, slot, lines } = kernel();
     const sent = ['ENTRY s h', `SET h x IFEQ ${head}`, `DELEX h IFEQ ${head}`, 'INCR h PX 5'];
     expect(lines(...sent, `ATOMIC IFVALUE h ${head} DEL s`)).toEqual(Array(5).fill(wrong));
-    expect(lines('BEGIN', ...sent, 'DEL s', `COMMIT IFVALUE h ${head}`)).toEqual([
-      'OK',
-      ...Array(4).fill(wrong),
-      '(integer) 1',
-      wrong,
-    ]);
+    expect(lines('BEGIN', ...sent, 'ROLLBACK')).toEqual(['OK', ...Array(4).fill(wrong), 'OK']);
+    expect(lines('BEGIN', 'DEL s', `COMMIT IFVALUE h ${head}`)).toEqual(['OK', '(integer) 1', wrong]);
     expect(h.send(slot, 'SET a 1\nENTRY h\nGET s\n')).toBe(`OK\n${wrong}\n"text"\n`);
   });
 

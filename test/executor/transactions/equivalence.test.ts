@@ -140,8 +140,12 @@ async function compare(cases: number): Promise<Set<string | undefined>> {
     const commands = dice.many(1, 30, next);
     const unblocked = commands.map(withShortTimeout);
     for (const send of [inside, outside]) await play(send, setUp);
-    const replies = await play(inside, [['BEGIN'], ...unblocked, ['COMMIT']]);
-    expect(replies, `seed ${seed}`).toEqual(['BEGIN: OK', ...(await play(outside, unblocked)), 'COMMIT: OK']);
+    const expected = await play(outside, unblocked);
+    const succeeding = unblocked.filter((_, at) => !expected[at]!.includes(': ERR '));
+    const replies = await play(inside, [['BEGIN'], ...unblocked, ['ROLLBACK']]);
+    expect(replies, `seed ${seed}`).toEqual(['BEGIN: OK', ...expected, 'ROLLBACK: OK']);
+    // A command that fails has no effect outside a transaction, so the others alone must give the same state.
+    expect((await play(inside, [['BEGIN'], ...succeeding, ['COMMIT']])).at(-1), `seed ${seed}`).toBe('COMMIT: OK');
     expect(await stateOf(inside), `seed ${seed}`).toEqual(await stateOf(outside));
     for (const args of commands) sent.add(nameOf(args));
   }

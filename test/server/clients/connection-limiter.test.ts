@@ -23,8 +23,8 @@ it('a node at its connection limit logs the rejected clients in a single line, w
   await cluster.until(() => node.running?.connections === 0);
   const clients = Array.from({ length: 42 }, () => cluster.client(node));
   await cluster.until(() => clients.filter((client) => client.closed).length === 24);
-  const refused = clients.filter((client) => !client.closed)[5]!;
-  expect(await refused.ask('GET a')).toMatch(/^ERR busy /);
+  const replies = await Promise.all(clients.filter(({ closed }) => !closed).map((client) => client.ask('GET a')));
+  expect(replies.filter((reply) => reply?.startsWith('ERR busy '))).toHaveLength(16);
   await cluster.sleep(3_000);
   const told = node.lines.filter((line) => line.includes('turned away'));
   expect(told).toHaveLength(1);
