@@ -128,8 +128,8 @@ it.each([
   '1.000000000000000056e-01',
   '19.989999999999998436',
   ...['10.249999999999999999', '99.999999999999999999', '4.1099999999999997694e+30'],
-])('reads the double %s', async (cell) =>
-  expect(await read(`id,n:number\n1,${cell}`)).toEqual([{ id: '1', n: Number(cell) }]));
+  '402786194.06559563',
+])('refuses the decimal %s', (cell) => expect(read(`id,n:number\n1,${cell}`)).rejects.toThrow('too many digits'));
 
 it.each<[string, RegExp]>([
   ['id,a\n1,NULL\n2,NULL\n3,\\N', /NULL in 2 rows, first in line 2.*--null NULL.*--null '\\N'/s],
