@@ -2,8 +2,12 @@
  * Finds keys for Tab. Each look-up has a connection of its own: on the user's connection, a listing would become part
  * of an open transaction and could make its COMMIT fail, or wait behind a blocking command.
  */
+
 import { type Address, parseAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
+import { fullPage } from '../../client/core/range.js';
+import { prefixEnd } from '../../client/db/keys.js';
+import type { Word } from '../../client/line-codec.js';
 import { encodeLine } from '../../client/line-codec.js';
 import { decodeString } from '../../client/strings.js';
 import { quoted } from '../display/words.js';
@@ -63,12 +67,16 @@ export async function withOwnConnection<R>(
   }
 }
 
-/** Fetches the last key with this prefix. Undefined if the node does not support RANGE. */
+/** Fetches the last key with this prefix. Undefined if the user may not use RANGE. */
 async function lastKey(prefix: Buffer, ask: (line: Buffer) => Promise<string>): Promise<string | undefined> {
-  const end = Buffer.from(prefix.subarray(0, prefix.findLastIndex((byte) => byte < 0xff) + 1));
-  if (end.length > 0) end[end.length - 1]!++;
-  const reply = await ask(encodeLine(['RANGE', prefix, end, 'LIMIT', '1', 'REVERSE']));
-  return reply.startsWith('{') ? (JSON.parse(reply) as { keys: string[] }).keys[0] : undefined;
+  const to = prefixEnd(prefix.subarray(0, prefix.findLastIndex((byte) => byte < 0xff) + 1));
+  const read = async (args: Word[]) => {
+    const reply = await ask(encodeLine(args));
+    const { keys = [], next = null } = reply.startsWith('{') ? JSON.parse(reply) : {};
+    return { keys: keys as string[], next: next === null ? null : decodeString(Buffer.from(JSON.stringify(next)))! };
+  };
+  const { keys } = await fullPage<Word>(read, { from: prefix, to, limit: 1, flags: ['REVERSE'] });
+  return keys[0] as string | undefined;
 }
 
 /** A key as the user would type it. */

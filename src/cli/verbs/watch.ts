@@ -1,6 +1,8 @@
 /** `watch`: the watch of the client library, which misses and repeats no change when it moves to another node. */
+
 import type { WatchEvent } from '../../client/coordination/watch.js';
 import type { Engine } from '../../client/core/engine.js';
+import { keyPageOf } from '../../client/core/reply-decoders.js';
 import { Db } from '../../client/db/db.js';
 import { prefixEnd } from '../../client/db/keys.js';
 import { noNodeMessage, printNotice } from '../../terminal/report.js';
@@ -26,10 +28,10 @@ export function runWatch(prefix: string, flags: WatchFlags): Promise<number> {
   return withCluster(flags, async (core: Engine) => {
     unblockTerminal('stderr');
     const args = ['RANGE', prefix, prefixEnd(Buffer.from(prefix)), 'LIMIT', '1'];
-    const page = (await core.read(args)) as { revision: number; keys: Buffer[] };
+    const page = keyPageOf(await core.read(args));
     const after = flags.initial ? undefined : (flags.after ?? page.revision);
     if (process.stderr.isTTY) printNotice(`watching ${prefix === '' ? 'all keys' : quoted(prefix)}; Ctrl-C stops`);
-    if (page.keys.length === 0) warnOfPattern(prefix);
+    if (page.keys.length === 0 && page.next === null) warnOfPattern(prefix);
     reportOutages(core);
     for await (const event of new Db(core).bytes.watch(prefix, { after }))
       if (!(await print(flags.json ? asJson(event) : asText(event)))) break;

@@ -2,10 +2,13 @@
  * `distributed/keyv`: a store for Keyv, and so for cache-manager and NestJS. It has the interface of Keyv 5, which
  * Keyv 6 adapts. Each namespace has its own keys below the prefix. All share one change feed and one memory budget.
  */
+
 import { EventEmitter } from 'node:events';
+import { rangePages } from '../core/range.js';
 import { argumentError, maxTtlMs } from '../db/arguments.js';
 import type { Db } from '../db/db.js';
-import { prefixEnd } from '../db/keys.js';
+import { prefixRange } from '../db/keys.js';
+import type { Word } from '../line-codec.js';
 import type { Cache, CacheOptions, CacheStats } from './cache.js';
 
 interface Page {
@@ -94,15 +97,14 @@ export class KeyvDistributed extends EventEmitter {
   }
 
   async *iterator<Value>(): AsyncGenerator<[key: string, value: Awaited<Value>], void> {
-    const prefix = Buffer.from(this.#prefix + this.#encodedNamespace);
-    for (let from: Buffer | null = prefix; from !== null; ) {
-      const page: Page = await this.#db.command('RANGE', from, prefixEnd(prefix), 'VALUES', { bytes: true });
+    const range = prefixRange(this.#prefix + this.#encodedNamespace);
+    const read = ([, ...args]: Word[]): Promise<Page> => this.#db.command('RANGE', ...args, { bytes: true });
+    for await (const page of rangePages(read, { ...range, flags: ['VALUES'] })) {
       for (const [key, listedValue] of page.entries) {
         const stored = listedValue ?? (await this.#db.bytes.get(key.toString()));
         const value = stored && this.#decode(stored);
-        if (value !== undefined) yield [key.toString('utf8', prefix.length), value as Awaited<Value>];
+        if (value !== undefined) yield [key.toString('utf8', range.from.length), value as Awaited<Value>];
       }
-      from = page.next;
     }
   }
 }

@@ -4,8 +4,10 @@
  * Invariant: a key moves once, atomically, and to a higher name. So an ascending listing of several pages can err only
  * by showing a key that has just gone. A descending one can miss a key, and only chooses what to watch.
  */
+
 import type { CallOptions, Core } from '../core/core.js';
-import { rangePageOf } from '../core/reply-decoders.js';
+import { rangePages } from '../core/range.js';
+import { type RangePage, rangePageOf } from '../core/reply-decoders.js';
 import { prefixEnd } from '../db/keys.js';
 import type { Word } from '../line-codec.js';
 import { sortedPrefix, stampOf } from './keys.js';
@@ -13,7 +15,6 @@ import type { Ticket } from './ticket.js';
 
 /** A short listing has room for this many keys besides the holders. It affects only the number of round trips. */
 const spareKeys = 4;
-const maxPageKeys = 1_000;
 
 export interface Listing {
   readonly values: ReadonlyMap<string, Buffer>;
@@ -156,16 +157,20 @@ export class QueueReader {
   async #list({ from, to, limit, flag }: Range, options: CallOptions): Promise<Listing> {
     const values = new Map<string, Buffer>();
     let revision: number | undefined;
-    for (let lastRevision = 0; ; ) {
-      const count = `${Math.min(limit - values.size, maxPageKeys)}`;
-      const args = ['RANGE', from, to, 'LIMIT', count, 'REVISIONS', ...(flag ? [flag] : [])];
-      const page = rangePageOf(await this.#core.read(args, options));
+    let lastRevision = 0;
+    let isComplete = false;
+    const read = (args: Word[]) => this.#core.read(args, options).then(rangePageOf);
+    for await (const page of rangePages<Word, RangePage>(read, {
+      from,
+      to,
+      limit,
+      flags: ['REVISIONS', ...(flag ? [flag] : [])],
+    })) {
       revision = page.revision < lastRevision ? -1 : (revision ?? page.revision);
       lastRevision = page.revision;
       for (const [key, value] of page.entries) values.set(key.toString(), value!);
-      if (page.next === null || values.size >= limit) return { values, revision, isComplete: page.next === null };
-      if (flag === 'REVERSE') to = page.next;
-      else from = page.next;
+      isComplete = page.next === null;
     }
+    return { values, revision: revision!, isComplete };
   }
 }

@@ -1,11 +1,12 @@
 /** Counts and deletes the keys with a prefix, a page at a time. Both leave out the keys of locks. */
+
 import { isLockKey } from '../coordination/keys.js';
 import type { CallOptions } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
-import { prefixEnd, type Target } from './keys.js';
-
-/** Keys per page. The node also limits a page to 1 MiB, so its keys always fit in one DEL. */
-const batchKeys = 1_000;
+import { rangePages } from '../core/range.js';
+import { keyPageOf } from '../core/reply-decoders.js';
+import type { Word } from '../line-codec.js';
+import { prefixRange, type Target } from './keys.js';
 
 type KeyTest = (key: Buffer) => boolean;
 
@@ -15,13 +16,11 @@ async function* batchesOf(
   options?: CallOptions,
   isSpared?: KeyTest,
 ): AsyncGenerator<Buffer[]> {
-  const end = prefixEnd(Buffer.from(prefix));
-  for (let from: Buffer | null = Buffer.from(prefix); from !== null; ) {
-    const page = await target.read(['RANGE', from, end, 'LIMIT', `${batchKeys}`], options);
-    const { keys, next } = page as { keys: Buffer[]; next: Buffer | null };
+  const read = (args: Word[]) => target.read(args, options).then(keyPageOf);
+  // The node limits a page to 1 MiB, so its keys always fit in one DEL.
+  for await (const { keys } of rangePages(read, prefixRange(prefix))) {
     const batch = keys.filter((key) => !isLockKey(key.toString('latin1')) && !isSpared?.(key));
     if (batch.length > 0) yield batch;
-    from = next;
   }
 }
 
