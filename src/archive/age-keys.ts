@@ -1,11 +1,12 @@
 /** Parses `age` keys in the forms that users save. Errors never show a key, or a path (it could be a key). */
 import { readFileSync } from 'node:fs';
-import { decodeText } from '../base/secret-text.js';
+import { keyText } from '../base/secret-text.js';
 import { CliError } from '../terminal/report.js';
 import { describeFileError } from '../transfer/streams.js';
 
+const encryptedIdentity = 'it is encrypted; pass --identity <(age -d FILE)';
 const unsupportedIdentities: readonly (readonly [RegExp, string])[] = [
-  [/^(age-encryption\.org\/|\s*-----BEGIN AGE ENCRYPTED)/, 'it is encrypted; pass --identity <(age -d FILE)'],
+  [/^\s*-----BEGIN AGE ENCRYPTED/, encryptedIdentity],
   [/AGE-PLUGIN-/, 'it is the key of a plugin, which only the program age can use; decrypt with age -d first'],
   [
     /-----BEGIN [A-Z ]*PRIVATE KEY/,
@@ -22,7 +23,9 @@ export function readIdentities(path: string | undefined): string[] {
   if (/AGE-SECRET-KEY-(PQ-)?1/.test(path)) throw identityError('this is the key itself; name the file that holds it');
   let text: string;
   try {
-    text = decodeText(readFileSync(path));
+    const bytes = readFileSync(path);
+    if (bytes.indexOf('age-encryption.org/') === 0) throw new Error(encryptedIdentity);
+    text = keyText(bytes);
   } catch (error) {
     throw identityError(describeFileError(error as Error).replace(path, '…'));
   }
@@ -35,7 +38,7 @@ export function readIdentities(path: string | undefined): string[] {
 /** The keys in the values of `--recipient`. Each may be a whole recipients file, or what `age-keygen` prints. */
 export function recipientsIn(values: readonly string[]): string[] {
   return values.flatMap((value) => {
-    const lines = decodeText(Buffer.from(value)).split('\n');
+    const lines = keyText(value).split('\n');
     const keys = lines.map((line) => line.trim().replace(/^Public key: /i, '')).filter((line) => /^[^#]/.test(line));
     // Reject an empty value, which would otherwise silently turn encryption off.
     if (keys.length === 0) throw badRecipient('is empty');

@@ -1,21 +1,28 @@
 /** Reads the output of `age --armor`: base64 between BEGIN and END lines, in UTF-8 or UTF-16. */
-import { decodeText } from '../base/secret-text.js';
-import { Utf8 } from '../terminal/utf8.js';
+import { asUtf8, BadText, markedEncoding } from '../base/text.js';
 import { Damaged } from './errors.js';
 
 const beginLine = '-----BEGIN AGE ENCRYPTED FILE-----';
 const endLine = '-----END AGE ENCRYPTED FILE-----';
 
+/** `start` may be binary, or end within a character, so invalid bytes are no error here. */
 export const isArmored = (start: Uint8Array): boolean =>
-  decodeText(start.subarray(0, 256)).trimStart().startsWith(beginLine);
+  new TextDecoder(markedEncoding(start)).decode(start.subarray(0, 256)).trimStart().startsWith(beginLine);
 
 /** Streams the encrypted bytes. Corruption is detected later, when `age` authenticates them. */
 export async function* withoutArmor(body: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Uint8Array> {
-  const utf8 = new Utf8(() => new Damaged(`${name} is damaged: its ASCII armor is not valid UTF-16`));
+  try {
+    yield* base64In(asUtf8(body), name);
+  } catch (error) {
+    throw error instanceof BadText ? new Damaged(`${name} is damaged or truncated: ${error.message}`) : error;
+  }
+}
+
+async function* base64In(body: AsyncIterable<Buffer>, name: string): AsyncGenerator<Uint8Array> {
   let text = '';
   let hasBegun = false;
   for await (const piece of body) {
-    text += utf8.push(Buffer.from(piece)).toString('latin1');
+    text += piece.toString('latin1');
     if (!hasBegun) {
       if (!text.includes(beginLine)) continue;
       text = text.slice(text.indexOf(beginLine) + beginLine.length);

@@ -1,7 +1,7 @@
 /** Compresses and encrypts objects, in the formats of `gzip` and `age`, so that these two programs can read them. */
 import { pipeline, Readable, type Transform } from 'node:stream';
 import { createGunzip, createGzip, gunzipSync } from 'node:zlib';
-import { detectUtf16 } from '../base/secret-text.js';
+import { markedEncoding } from '../base/text.js';
 import { isArmored, withoutArmor } from './armor.js';
 import { checkStanzas, decrypted, encrypted } from './encryption.js';
 import { Damaged } from './errors.js';
@@ -28,6 +28,8 @@ const foreignFormats: readonly (readonly [string, string, string])[] = [
   ['BZh', 'compressed with bzip2', 'bzip2 -dc'],
   ['\x04\x22\x4d\x18', 'compressed with lz4', 'lz4 -dc'],
   ['PK\x03\x04', 'a zip file', 'unzip -p'],
+  ['-\0-\0', 'UTF-16 without a byte-order mark', 'iconv -f UTF-16LE'],
+  ['\0-\0-', 'UTF-16 without a byte-order mark', 'iconv -f UTF-16BE'],
   ['Salted__', 'encrypted with OpenSSL', 'openssl enc -d'],
   ['U2FsdGVkX1', 'encrypted with OpenSSL', 'openssl enc -d -a'],
   // The single bytes are the tags (old and new format) of the session key packet that begins binary OpenPGP.
@@ -74,7 +76,7 @@ async function* pipeThrough(body: Body, transform: Transform): AsyncGenerator<Ui
 function rejectForeignFormat(content: Peeked, name: string): void {
   const [, form, command] = foreignFormats.find(([magic]) => beginsWith(content, magic)) ?? [];
   if (form) throw new Damaged(`${name} is ${form}; unpack it with ${command}, and pipe that to -`);
-  if (content.start[0]! >= 0xfe && detectUtf16(content.start))
+  if (markedEncoding(content.start)?.startsWith('utf-16'))
     throw new Damaged(`${name} is UTF-16 text; > in Windows PowerShell destroys binary output, so name a file instead`);
 }
 

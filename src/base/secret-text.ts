@@ -1,28 +1,9 @@
-/**
- * Decodes all files that hold passwords, tokens and keys.
- *
- * Notepad and PowerShell save text with a byte-order mark, or as UTF-16. A secret has no redundancy that would show a
- * wrong decoding, so bytes in an unknown encoding are refused, and never replaced. No message shows any content.
- */
+/** Reads passwords, tokens and keys from files and variables. No message shows any content. */
+import { BadText, decodeText } from './text.js';
 
-/** Detects UTF-16 and its byte order from a byte-order mark, or from the zero byte of a leading ASCII character. */
-export function detectUtf16([one, two]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
-  if ((one === 0xff && two === 0xfe) || two === 0) return 'utf-16le';
-  return (one === 0xfe && two === 0xff) || (one === 0 && two !== undefined) ? 'utf-16be' : undefined;
-}
-
-/**
- * Removes byte-order marks, also where files were joined, and ends each line with `\n`. Undecodable bytes become
- * U+FFFD, which is harmless in a comment. With `isPartial`, a character that is cut off at the end is left out.
- */
-export function decodeText(bytes: Uint8Array, isPartial = false): string {
-  return normalized(new TextDecoder(detectUtf16(bytes) ?? 'utf-8').decode(bytes, { stream: isPartial }));
-}
-
-const normalized = (text: string): string => text.replace(/\r\n?/g, '\n').replace(/^\ufeff+/gm, '');
-
-/** Whether `decodeText` got bytes in another encoding, such as Windows-1252 or UTF-32. */
-export const isMisdecoded = (text: string): boolean => text.includes('\ufffd') || text.includes('\0');
+/** The text of a key file, with `\n` line ends and no byte-order mark, even where files were joined. Throws BadText. */
+export const keyText = (content: string | Uint8Array): string =>
+  (typeof content === 'string' ? content : decodeText(content)).replace(/\r\n?/g, '\n').replace(/^\ufeff+/gm, '');
 
 /**
  * Strips the line end that `$(cat FILE)` or a Kubernetes Secret leaves after a password in a variable. A leading
@@ -39,12 +20,19 @@ export const trimToken = (value: string | undefined): string | undefined =>
 /** Password variants to try on another server, whose password may include the file's line end or byte-order mark. */
 export const passwordVariants = (value: string): string[] => [...new Set([value, stripBomAndNewline(value)])];
 
-/** Normalizes PEM for OpenSSL, which skips a block that is indented or follows another without a line break. */
+/** The text of a PEM file. Throws BadText if it is binary, or has a block that OpenSSL would skip in silence. */
 export function pemText(content: string | Uint8Array): string {
-  const text = typeof content === 'string' ? normalized(content) : decodeText(content);
-  const separated = text.replace(/-----\ufeff?-----/g, '-----\n-----');
-  // If any block is unindented, indented blocks are comments and must not become trusted.
-  return /^-----BEGIN /m.test(separated) ? separated : separated.replace(/^[ \t]+/gm, '');
+  let text: string;
+  try {
+    text = keyText(content);
+  } catch (error) {
+    // The tag of an ASN.1 sequence.
+    if (content[0] !== 0x30) throw error;
+    throw new BadText('it is DER or PKCS #12; convert it with openssl x509 or pkey -inform der, or pkcs12 -nodes');
+  }
+  if (/(^[ \t]+|-----\ufeff?)-----BEGIN /m.test(text))
+    throw new BadText('it has a -----BEGIN that is indented or follows -----END; move it to the start of a line');
+  return text;
 }
 
 const textForms: readonly (readonly [RegExp, string])[] = [
@@ -59,14 +47,4 @@ const textForms: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Names the format of a file that is not usable PEM, and how to convert it, for an error message. */
-export function describeNonPem(content: string | Uint8Array): string | undefined {
-  if (typeof content !== 'string' && content[0] === 0x30 && content[1] !== 0 && !pemText(content).includes('-----')) {
-    // After the length of the outer sequence, PKCS #12 has its version, 3.
-    const at = content[1]! > 0x80 ? content[1]! - 0x7e : 2;
-    return content[at] === 2 && content[at + 2] === 3
-      ? 'it is PKCS #12 (.p12 or .pfx); convert it with openssl pkcs12 -nodes'
-      : 'it is DER; convert it with openssl x509 -inform der, or a key with openssl pkey -inform der';
-  }
-  const text = pemText(content);
-  return textForms.find(([form]) => form.test(text))?.[1];
-}
+export const describeNonPem = (text: string): string | undefined => textForms.find(([form]) => form.test(text))?.[1];

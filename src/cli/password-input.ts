@@ -1,7 +1,7 @@
 /** Reads a password from standard input: from a terminal, which does not show it, or from a pipe. */
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import { decodeText, isMisdecoded } from '../base/secret-text.js';
+import { asUtf8, BadText, decodeText } from '../base/text.js';
 import { CliError, printNotice } from '../terminal/report.js';
 
 /** Far more than any password has. Input without an end must not fill the memory. */
@@ -15,19 +15,25 @@ const noPassword = () => new CliError('there is no password: type one, or send i
  * mark, also returns the password with the mark, because a program that reads the same file would send that form.
  */
 export async function readPasswords(): Promise<readonly string[]> {
-  let bytes = Buffer.alloc(0);
-  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
-    bytes = Buffer.concat([bytes, chunk]);
-    const text = decodeText(bytes, true);
-    if (/[\n\0]/.test(text) || text.length > maxPasswordChars) break;
+  let input = '';
+  let line: string;
+  try {
+    for await (const chunk of asUtf8(process.stdin)) {
+      input += chunk.toString('latin1');
+      if (/[\r\n]/.test(input)) break;
+      if (input.length > 3 * (maxPasswordChars + 1)) throw tooLong();
+    }
+    line = decodeText(Buffer.from(input.split(/[\r\n]/)[0]!, 'latin1'));
+    // UTF-16 without a byte-order mark can pass for UTF-8 until its line end.
+    if (/^[^\r\n]*[\r\n]?\0/.test(input)) throw new BadText('it has a zero byte; save the file as UTF-8');
+  } catch (error) {
+    throw error instanceof BadText ? new CliError(`cannot read the password: ${error.message}`, 2) : error;
   }
-  if (bytes.length === 0) throw noPassword();
-  const line = decodeText(bytes).split('\n')[0]!;
+  if (input === '') throw noPassword();
   if (line.length > maxPasswordChars) throw tooLong();
-  if (isMisdecoded(line)) throw new CliError('the password is not text in UTF-8 or UTF-16; save the file as UTF-8', 2);
   // For example, `echo secret > file` in cmd.exe adds a trailing space.
   if (line !== line.trim()) printNotice('the password begins or ends with white space, which is part of it');
-  if (!bytes.toString().startsWith('\ufeff')) return [line];
+  if (!input.startsWith('\xef\xbb\xbf')) return [line];
   printNotice('the input begins with a byte-order mark; the password works with and without it');
   return [line, `\ufeff${line}`];
 }

@@ -117,10 +117,14 @@ export function pemTexts(tls: TlsOptions): { ca?: string; cert?: string; key?: s
   for (const part of ['ca', 'cert', 'key'] as const) {
     const content = tls[part];
     if (content === undefined) continue;
-    const text = pemText(typeof content === 'string' ? content : Buffer.from(content));
-    const formatProblem = !usableBlock.test(text) && describeNonPem(content);
-    if (formatProblem) throw new TypeError(`the TLS ${part} is no usable PEM: ${formatProblem}`);
-    texts[part] = text;
+    try {
+      const text = pemText(typeof content === 'string' ? content : Buffer.from(content));
+      const formatProblem = !usableBlock.test(text) && describeNonPem(text);
+      if (formatProblem) throw new Error(formatProblem);
+      texts[part] = text;
+    } catch (error) {
+      throw new TypeError(`the TLS ${part} is no usable PEM: ${(error as Error).message}`);
+    }
   }
   return texts;
 }

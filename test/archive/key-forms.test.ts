@@ -7,7 +7,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { readIdentities, recipientsIn } from '../../src/archive/age-keys.js';
 import { seal, unseal } from '../../src/archive/codec.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
-import { savedForms } from '../support/saved-forms.js';
+import { savedForms, unmarkedForms } from '../support/saved-forms.js';
 import { bytesOf } from './storage-contract.js';
 
 const folder = temporaryDirectory();
@@ -37,8 +37,16 @@ describe.each(Object.entries(savedForms))('in a file saved as %s', (_, save) => 
   });
 });
 
+it.each(
+  Object.entries(unmarkedForms),
+)('refuses a key and armor in %s without a byte-order mark', async (name, save) => {
+  expect(() => identitiesIn(save(identity))).toThrow('without a byte-order mark');
+  await expect(read(save(armored))).rejects.toThrow(`iconv -f ${name}`);
+});
+
 it.each([
   [armored, 'it is encrypted'],
+  [Buffer.from(armor.decode(armored)), 'it is encrypted'],
   [`${recipient}\n`, 'only a public key'],
   ['AGE-PLUGIN-YUBIKEY-1HIDDEN\n', 'plugin'],
   ['-----BEGIN OPENSSH PRIVATE KEY-----\nHIDDEN\n', 'SSH'],

@@ -48,11 +48,15 @@ describe('JSON Lines', () => {
     ['a byte-order mark, CRLF and blank lines', windows],
     ['CR alone', lines.join('\r')],
     ['UTF-16LE', Buffer.from(windows, 'utf16le')],
-    ['UTF-16BE without a mark', Buffer.from(windows.slice(1), 'utf16le').swap16()],
+    ['UTF-16BE', Buffer.from(windows, 'utf16le').swap16()],
     ['files that were joined', lines.map((line) => `\ufeff${line}\n`).join('')],
     ['an indented array', JSON.stringify(objects, null, 2)],
   ])('are read with %s', async (_, content) => {
     expect(await read(content)).toEqual(items);
+  });
+
+  it('are refused in UTF-16 without a byte-order mark', async () => {
+    await expect(read(Buffer.from(lines[0]!, 'utf16le'))).rejects.toThrow(/file: .* without a byte-order mark; save/);
   });
 
   it('name their types in any letter case', async () => {

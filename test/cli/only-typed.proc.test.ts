@@ -97,6 +97,8 @@ describe('a script', () => {
 
   it.each([
     ['half a surrogate pair', Buffer.from('\ufeffSET a \ud83d!\n', 'utf16le')],
+    ['no byte-order mark', Buffer.from('DEL users\n', 'utf16le')],
+    ['no byte-order mark, and the other byte order', Buffer.from('DEL users\n', 'utf16le').swap16()],
     ['half a character at its end', Buffer.from('\ufeffDEL users2', 'utf16le').subarray(0, -1)],
   ])('in UTF-16 is refused if it has %s', async (_, input) => {
     expect(await pipe(input)).toMatchObject({ code: 1, stderr: expect.stringMatching(/^[^\n]*UTF-16[^\n]*\n$/) });

@@ -141,9 +141,7 @@ describe('the CLI on a pipe', () => {
   it.each([
     ['UTF-8 with a mark', (text: string) => Buffer.from(`\ufeff${text}`)],
     ['UTF-16, as PowerShell writes it', (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le')],
-    ['UTF-16 without a mark', (text: string) => Buffer.from(text, 'utf16le')],
     ['UTF-16 in the other order', (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
-    ['the same without a mark', (text: string) => Buffer.from(text, 'utf16le').swap16()],
     ['two files with a mark each', (text: string) => Buffer.from(`\ufeffPING\n\ufeff${text}`)],
   ])('reads %s, even when split into chunks', async (_, encode) => {
     const [node] = await fakes(1);

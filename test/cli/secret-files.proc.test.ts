@@ -46,8 +46,13 @@ it('keeps white space around a password, and warns of it', async () => {
   await expectLogin({ user: 'spaced', password: 'secret ' });
 });
 
-it('refuses a password file in Latin-1 or UTF-32', async () => {
-  for (const input of [Buffer.from('pässword\n', 'latin1'), Buffer.from('fffe0000700000000a000000', 'hex')])
+it('refuses a password file in Latin-1, UTF-32, or UTF-16 without a byte-order mark', async () => {
+  const unmarked = ['secret\n', '中\n'].map((text) => Buffer.from(text, 'utf16le'));
+  for (const input of [
+    Buffer.from('pässword\n', 'latin1'),
+    Buffer.from('fffe0000700000000a000000', 'hex'),
+    ...unmarked,
+  ])
     expect(await add('other', input)).toMatchObject({
       code: 2,
       stderr: expect.stringContaining('save the file as UTF-8'),

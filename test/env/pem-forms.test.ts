@@ -6,7 +6,7 @@ import { afterAll, expect, it } from 'vitest';
 import { contextOf, pemTexts } from '../../src/client/tls.js';
 import { readCaCertificates, readCertAndKey } from '../../src/env/tls/credentials.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
-import { savedForms } from '../support/saved-forms.js';
+import { savedForms, unmarkedForms } from '../support/saved-forms.js';
 
 const folder = temporaryDirectory();
 afterAll(() => removeDirectory(folder));
@@ -19,9 +19,7 @@ function saved(name: string, content: string | Buffer): string {
   return join(folder, name);
 }
 
-const indented = (text: string): Buffer => Buffer.from(text.replace(/^(?=.)/gm, '    '));
-
-it.each(Object.entries({ ...savedForms, indented }))('reads PEM files that are %s', (_, save) => {
+it.each(Object.entries(savedForms))('reads PEM files that are %s', (_, save) => {
   const own = readCertAndKey({ cert: saved('c', save(cert)), key: saved('k', save(key)) });
   const ofClient = pemTexts({ ca: save(cert), key: save(key) });
   const texts = [own.cert, own.key, readCaCertificates(join(folder, 'c')), ofClient.ca!, ofClient.key!];
@@ -39,6 +37,11 @@ it.each([
   ['key', 'public key', openssl('pkey -in key -pubout')],
   ['key', 'base64', Buffer.from(Buffer.from(key).toString('base64'))],
   ['key', 'line breaks', Buffer.from(key.replaceAll('\n', '\\n'))],
+  ['cert', 'indented', Buffer.from(cert.replace(/^(?=.)/gm, '    '))],
+  ['cert', 'indented', Buffer.from(cert + cert.replace(/^(?=.)/gm, '\t'))],
+  ['cert', 'follows -----END', Buffer.from(cert.trim() + cert)],
+  ['cert', 'not UTF-8', Buffer.from(`# Zo\xeb\n${cert}`, 'latin1')],
+  ['key', 'without a byte-order mark', unmarkedForms['UTF-16LE']!(key)],
   ['cert', 'line breaks', Buffer.from(cert.replaceAll('\n', ' '))],
 ])('the error for a %s that is not PEM names its actual format: %s', (part, form, content) => {
   const paths = { cert: join(folder, 'cert'), key: join(folder, 'key'), [part]: saved('other', content) };

@@ -475,15 +475,10 @@ describe('the files of a certificate', () => {
     expect(nodeCas!.map((one) => one.toString().trim())).toEqual([issuer.cert.trim()]);
   });
 
-  it('may hold several CAs without a newline between them', async () => {
-    const other = await makeCa('another authority', 1);
-    const both = { ...other, cert: other.cert.trimEnd() + issuer.cert.trimEnd() };
-    const { port, ready } = await listen(tlsOf(both, own));
-    dial(port, await certificateOf(issuer, { name: 'client' }));
-    expect((await until(() => ready[0])).encryption?.certificate?.holder).toBe('client');
-    const client = dialAsClient({ host: '127.0.0.1', port, tls: { ca: both.cert } });
-    closing.push(() => client.socket.destroy());
-    await new Promise((resolve, reject) => client.socket.once(client.opens, resolve).once('error', reject));
+  it('are refused if two CAs lack a newline between them', async () => {
+    const ca = (await makeCa('another authority', 1)).cert.trimEnd() + issuer.cert;
+    expect(() => tlsOf({ ...issuer, cert: ca }, own)).toThrow('move it to the start of a line');
+    expect(() => dialAsClient({ host: '127.0.0.1', port: 21_000, tls: { ca } })).toThrow('start of a line');
   });
 
   it.each<[string, (files: CredentialFiles) => CredentialFiles, RegExp]>([

@@ -7,5 +7,10 @@ export const savedForms: Readonly<Record<string, (text: string) => Buffer>> = {
   'UTF-8 with a byte-order mark': (text) => Buffer.from(`\ufeff${crlf(text)}`),
   'UTF-16LE with a byte-order mark': (text) => Buffer.from(`\ufeff${crlf(text)}`, 'utf16le'),
   'UTF-16BE with a byte-order mark': (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16(),
+};
+
+/** The encodings that no reader guesses. */
+export const unmarkedForms: Readonly<Record<string, (text: string) => Buffer>> = {
   'UTF-16LE': (text) => Buffer.from(text, 'utf16le'),
+  'UTF-16BE': (text) => Buffer.from(text, 'utf16le').swap16(),
 };

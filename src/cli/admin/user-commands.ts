@@ -1,6 +1,5 @@
 /** The commands `distributed user …` and their flags. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { isMisdecoded } from '../../base/secret-text.js';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import { CliError, table } from '../../terminal/report.js';
 import { type AtFlags, addAt } from '../at.js';
@@ -199,7 +198,7 @@ async function passwordRules(name: string): Promise<string[]> {
 /** Prompts for a new password twice, because the terminal does not echo it. */
 async function typedPassword(name: string): Promise<string> {
   const [password, repeatedPassword] = await askSecrets([`new password of ${name}: `, 'the same again: ']);
-  if (isMisdecoded(password!)) throw new CliError('the password is not UTF-8; set the terminal to UTF-8', 2);
+  if (password!.includes('\ufffd')) throw new CliError('the password is not UTF-8; set the terminal to UTF-8', 2);
   if (password !== '' && password !== repeatedPassword)
     throw new CliError('the passwords do not match; nothing has changed', 2);
   return password!;

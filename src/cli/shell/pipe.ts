@@ -10,12 +10,12 @@
  * reader of its output is slow.
  */
 import { fstatSync } from 'node:fs';
-import type { Readable, Writable } from 'node:stream';
+import { Readable, type Writable } from 'node:stream';
 import { Fifo } from '../../base/fifo.js';
+import { asUtf8 } from '../../base/text.js';
 import { isErrorReply } from '../../client/error-reply.js';
 import { LineSplitter } from '../../client/lines.js';
 import { cannotWrite, isReaderGone, printable, printNotice } from '../../terminal/report.js';
-import { Utf8 } from '../../terminal/utf8.js';
 import { keysAdvice } from './advice.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
 import { mustSucceed } from './refusals.js';
@@ -53,6 +53,8 @@ export async function runPiped(options: PipeOptions, input: Readable, output: Wr
 }
 
 class PipeRunner {
+  readonly #source: Readable;
+  /** The source, with UTF-16 converted. */
   readonly #input: Readable;
   readonly #output: Writable;
   /** Whether the input is a file. */
@@ -79,7 +81,8 @@ class PipeRunner {
   #stream: { readonly command: StreamCommand; running?: AbortController } | undefined;
 
   constructor(options: PipeOptions, input: Readable, output: Writable) {
-    this.#input = input;
+    this.#source = input;
+    this.#input = Readable.from(asUtf8(input), { objectMode: false });
     this.#output = output;
     this.#isFile = 'fd' in input && typeof input.fd === 'number' && fstatSync(input.fd).isFile();
     this.#bail = options.bail === true;
@@ -101,7 +104,6 @@ class PipeRunner {
 
   async run(): Promise<number> {
     await this.#client.start();
-    const text = new Utf8((problem) => new Error(problem));
     const script = new Script(printNotice);
     const take = (line: Buffer, isLast = false): void => {
       for (const command of script.commands(line, isLast)) this.#enqueue({ number: script.lineNumber, command });
@@ -113,28 +115,20 @@ class PipeRunner {
         this.#enqueue({ number: script.lineNumber, command: undefined });
       },
     });
-    const failToRead = ({ message }: Error): void => {
+    this.#input.on('data', (chunk: Buffer) => {
+      lines.push(chunk);
+      if (this.#client.full || this.#mustWait) this.#input.pause();
+    });
+    this.#input.once('error', ({ message }) => {
+      if (this.#isFinished) return;
       printNotice(`cannot read the input: ${message}`);
       this.#failed = true;
       this.#end();
-    };
-    const read = (decode: () => Buffer): void => {
-      try {
-        lines.push(decode());
-      } catch (error) {
-        failToRead(error as Error);
-      }
-    };
-    this.#input.on('data', (chunk: Buffer) => {
-      read(() => text.push(chunk));
-      if (this.#client.full || this.#mustWait) this.#input.pause();
     });
-    this.#input.once('error', failToRead);
     this.#output.on('error', (error) => this.#outputFailed(error));
     this.#input.once('end', () => {
       // A node ignores a last line without a newline, because a broken connection may have cut it. Here the input is
       // complete, so the CLI sends the line.
-      read(() => text.end());
       if (this.#isFinished) return;
       const last = lines.end();
       if (last) take(last, true);
@@ -302,6 +296,7 @@ class PipeRunner {
     this.#client.close();
     this.#input.removeAllListeners('data');
     this.#input.destroy();
+    this.#source.destroy();
     this.#write();
     // Wait one more iteration, because the write callback runs before the stream emits a write error.
     const finish = () => setImmediate(() => this.#finish(this.#failed ? 1 : 0));

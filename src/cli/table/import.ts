@@ -1,6 +1,7 @@
 /** Runs `distributed table import` and `put`. */
-import { isUtf8 } from 'node:buffer';
+
 import { pathToFileURL } from 'node:url';
+import { decodeText } from '../../base/text.js';
 import type { Engine } from '../../client/core/engine.js';
 import { textCodec } from '../../client/db/codecs.js';
 import { Keys } from '../../client/db/keys.js';
@@ -30,8 +31,11 @@ const sampleRecords = 100;
 
 async function readRecord(): Promise<string> {
   const bytes = await readInput(maxRowBytes, 'which no record is; "distributed table import" reads many');
-  if (!isUtf8(bytes)) throw new CliError('the input is not UTF-8; save it as UTF-8', 2);
-  return new TextDecoder().decode(bytes);
+  try {
+    return decodeText(bytes);
+  } catch (error) {
+    throw new CliError(`cannot read the input: ${(error as Error).message}`, 2);
+  }
 }
 
 export async function put(engine: Engine, flags: TableFlags, name: string, json?: string): Promise<number> {

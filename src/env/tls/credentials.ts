@@ -9,6 +9,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { describeNonPem, pemText } from '../../base/secret-text.js';
+import { BadText } from '../../base/text.js';
 import { dateText } from '../date-text.js';
 import type { PeerValidator } from '../env.js';
 import { holderOf, isIssuedBy, secureOptions, seenByPeers } from './peer-certificate.js';
@@ -193,15 +194,13 @@ function chainOf(
 
 /** Reads a certificate and its key. Throws a CredentialError if they are invalid or do not match. */
 export function readCertAndKey(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<LoadedCredentials, 'cert' | 'key'> {
-  const [certFile, keyFile] = [readPem(paths.cert), readPem(paths.key)];
-  const [cert, key] = [certFile.text, keyFile.text];
   // Parse both files explicitly. `createSecureContext` accepts an empty file, or a key of the wrong type, and every
   // handshake would then fail.
-  const certificate = checkPart(certFile, 'a certificate', () => {
+  const [cert, certificate] = readPem(paths.cert, 'a certificate', (cert) => {
     createSecureContext({ cert });
     return new X509Certificate(cert);
   });
-  const privateKey = checkPart(keyFile, 'a private key without a passphrase', () => {
+  const [key, privateKey] = readPem(paths.key, 'a private key without a passphrase', (key) => {
     createSecureContext({ key });
     return createPrivateKey(key);
   });
@@ -212,14 +211,12 @@ export function readCertAndKey(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pi
 
 /** Reads CA certificates. Throws a CredentialError if there are none, or one is damaged. */
 export function readCaCertificates(path: string): string {
-  const file = readPem(path);
-  const ca = file.text;
-  checkPart(file, 'CA certificates', () => {
+  const [text] = readPem(path, 'CA certificates', (ca) => {
     // `createSecureContext` silently stops at a damaged certificate, as in a half-written file.
     if (certificatesIn(ca).length !== ca.match(beginPattern)?.length) throw new Error('none, or one is cut off');
     createSecureContext({ ca });
   });
-  return ca;
+  return text;
 }
 
 /** Rejects PEM content passed as a path: error messages print paths, and could leak a private key. */
@@ -228,28 +225,18 @@ function checkName(path: string): void {
     throw new CredentialError('TLS needs the names of the files with certificates and key, not their contents');
 }
 
-interface PemFile {
-  readonly path: string;
-  readonly bytes: Uint8Array;
-  readonly text: string;
-}
-
-function readPem(path: string): PemFile {
+/** Returns the text of a file, and what `parse` makes of it. */
+function readPem<T>(path: string, what: string, parse: (text: string) => T): [string, T] {
   checkName(path);
+  let text = '';
   try {
-    const bytes = readFileSync(path);
-    return { path, bytes, text: pemText(bytes) };
+    text = pemText(readFileSync(path));
+    return [text, parse(text)];
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    throw new CredentialError(`cannot read ${path}: ${code === 'ENOENT' ? 'there is no such file' : code}`);
-  }
-}
-
-function checkPart<T>({ path, bytes }: PemFile, what: string, use: () => T): T {
-  try {
-    return use();
-  } catch {
-    const form = describeNonPem(bytes);
+    const { code, syscall } = error as NodeJS.ErrnoException;
+    if (syscall)
+      throw new CredentialError(`cannot read ${path}: ${code === 'ENOENT' ? 'there is no such file' : code}`);
+    const form = error instanceof BadText ? error.message : describeNonPem(text);
     throw new CredentialError(`${path} does not hold ${what} in PEM format${form ? `: ${form}` : ''}`);
   }
 }

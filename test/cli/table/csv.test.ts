@@ -33,6 +33,7 @@ it.each<[string, string | Buffer, string?]>([
   ['bars and CR', 'id|name\r007|é,€\r'],
   ['a named separator', 'sep=~\nid~name\n007~é,€'],
   ['UTF-16 with tabs', Buffer.from('\ufeffid\tname\r\n007\té,€\r\n', 'utf16le')],
+  ['UTF-16 without a mark', Buffer.from('id\tname\n007\té,€', 'utf16le'), 'utf-16le'],
   ['a byte order mark', '\ufeff"id","name"\n"007","é,€"'],
   ['empty rows and columns', '\n,,,\n,id,name,\n \n,007,"é,€",\n,,,\n'],
   ['a title', 'Users, all of them, in May;\n;\nid;name\n007;é,€'],
@@ -46,6 +47,7 @@ it.each<[string, string | Buffer, string?]>([
   expect(await read(content, encoding)).toEqual([{ id: '007', name: 'é,€' }]));
 
 it.each<[RegExp, string | Buffer]>([
+  [/without a byte-order mark.*--encoding utf-16le/, Buffer.from('id\n1\n', 'utf16le')],
   [/line 40002: this is not UTF-8.*--encoding/, Buffer.from(`id\r\n${'a\r\n'.repeat(40_000)}\xe9\r\n`, 'latin1')],
   [/line 4: this row has 1 of/, 'id,a\r\n1,"x\r\ny"\r\n2'],
   [/line 2: column 3 has no heading/, 'id,a\n1,x,y'],
