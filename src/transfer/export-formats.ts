@@ -25,6 +25,8 @@ export interface ExportedKey {
   readonly database: number;
   readonly key: Buffer;
   readonly expiresMs: number | undefined;
+  /** Restores the dates of hash fields, if an unfinished import has shifted them (position.ts). */
+  readonly unshift: ((dateMs: number) => number) | undefined;
 }
 
 /** Formats keys as text. Every piece then passes through `output`, in order. */
@@ -67,7 +69,7 @@ export class RdbFormat implements ExportFormat {
 
   *collection(keyInfo: ExportedKey, open: () => Keyspace): Generator<string> {
     const [keyspace, key] = [open(), keyInfo.key.toString('latin1')];
-    const [encoding, pieces] = encodeValue(keyspace, key, keyspace.get(key)!, this.#dialect);
+    const [encoding, pieces] = encodeValue(keyspace, key, keyspace.get(key)!, this.#dialect, keyInfo.unshift);
     yield this.#record(keyInfo, encoding);
     yield* pieces;
   }
@@ -95,10 +97,11 @@ export const jsonFormat: ExportFormat = {
     const type = typeNames[open().get(key)!.type] as Part['type'];
     const ask: Ask = async (args) => respValue(encode(callCommand(open(), args, true), false))!.value;
     const exportError = (why: string) => new CliError(`cannot export ${arg(key)}: ${why}`);
-    const fieldTtls: FieldTtls = async (_, fields) =>
-      hasDeadlines(openHash(open(), key))
-        ? ((await ask(['HPEXPIRETIME', key, 'FIELDS', `${fields.length}`, ...fields])) as number[])
-        : undefined;
+    const fieldTtls: FieldTtls = async (_, fields) => {
+      if (!hasDeadlines(openHash(open(), key))) return undefined;
+      const dates = (await ask(['HPEXPIRETIME', key, 'FIELDS', `${fields.length}`, ...fields])) as number[];
+      return keyInfo.unshift ? dates.map(keyInfo.unshift) : dates;
+    };
     try {
       for await (const part of partsOf(ask, { key, type, expiresMs: keyInfo.expiresMs }, fieldTtls)) {
         if ('skipped' in part) throw exportError('it has no elements');

@@ -7,6 +7,9 @@
  *
  * A node announces enabled databases before the stream. Without that announcement, databases may still have been
  * enabled just afterwards, so the few keys with a database prefix are spooled too, until the settings record arrives.
+ *
+ * An unfinished `import --follow` has shifted all dates (position.ts). Its position can come anywhere in the stream, so
+ * keys that expire decades from now are spooled too. The export has the real dates, and lacks the position key.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -27,13 +30,15 @@ import { Kind, ValueType } from '../store/collections.js';
 import { isNodeInterpreted, SETTINGS_KEY } from '../store/config.js';
 import { CliError, printNotice } from '../terminal/report.js';
 import { type ExportedKey, type ExportFilter, type ExportFormat, jsonFormat, RdbFormat } from './export-formats.js';
+import { parsePosition } from './follow/position-record.js';
+import { mayBeShifted, POSITION_KEY, unshifter } from './position.js';
 import { Spool } from './spool.js';
 import { interruptible, pluralize, print, withProgress } from './streams.js';
-import { withImportWarning } from './unfinished.js';
 
 /** The last date that JavaScript can write. */
 const maxDateMs = 8.64e15;
 const printBatchBytes = 64 * 1024;
+const positionKey = Buffer.from(POSITION_KEY);
 
 /** The download from a node, or a stored backup. */
 export interface ExportSource extends Backup {
@@ -41,17 +46,24 @@ export interface ExportSource extends Backup {
   readonly promisesDatabases?: boolean;
 }
 
+interface ExportOptions {
+  readonly database?: number | undefined;
+  readonly rdb?: Dialect | undefined;
+  /** Fails if the format cannot hold the TTLs of hash fields. */
+  readonly strict: boolean;
+}
+
 export async function exportKeys(
   open: () => Promise<ExportSource>,
   prefix: string,
-  database?: number,
-  rdb?: Dialect,
+  { database, rdb, strict }: ExportOptions,
 ): Promise<void> {
   if (rdb && process.stdout.isTTY) throw new CliError('an RDB file is binary; add > dump.rdb to the command', 2);
-  const backup = withImportWarning(await open());
+  const backup = await open();
   const filter = { prefix: Buffer.from(prefix), database };
   const format = rdb ? new RdbFormat(rdb, filter) : jsonFormat;
   const exporter = new Exporter(backup, format, filter);
+  const notices: string[] = [];
   const work = async (): Promise<void> => {
     let text = format.start;
     for await (const piece of exporter.texts()) {
@@ -62,6 +74,13 @@ export async function exportKeys(
       // Yield to the event loop so that signals are handled: writes to a file are synchronous.
       await nextTurn();
     }
+    // Before the end marker, so that no server loads the output.
+    if (rdb === 'redis-7.0' && exporter.expiringFields > 0) {
+      const ttls = `the TTL of ${pluralize(exporter.expiringFields, 'hash field')}`;
+      const remedy = 'to keep TTLs, pass --rdb-format redis-7.4 or valkey-9';
+      if (strict) throw new CliError(`Redis 7.0 cannot load ${ttls}; ${remedy}, or --no-strict to drop them`);
+      notices.push(`dropped ${ttls}; ${remedy}`);
+    }
     const rest = format.output(text, true);
     if (rest.length > 0) await print(rest);
   };
@@ -71,14 +90,15 @@ export async function exportKeys(
   );
   const advice = exporter.keys === 0 && prefix.endsWith('*') ? '; a prefix is not a pattern, so leave out the *' : '';
   printNotice(`exported ${pluralize(exporter.keys, 'key')} at revision ${backup.header.state.revision}${advice}`);
-  if (rdb !== 'redis-7.0' || exporter.expiringFields === 0) return;
-  const fields = pluralize(exporter.expiringFields, 'hash field');
-  printNotice(`dropped the TTL of ${fields}; to keep TTLs, pass --rdb-format redis-7.4 or valkey-9`);
+  for (const notice of notices) printNotice(notice);
+  if (exporter.unshift) printNotice('an import is unfinished in this data, so it may be incomplete');
 }
 
 export class Exporter {
   keys = 0;
   expiringFields = 0;
+  /** Set once the position of an unfinished import has arrived. */
+  unshift: ExportedKey['unshift'];
   readonly #backup: ExportSource;
   readonly #format: ExportFormat;
   readonly #filter: ExportFilter;
@@ -117,8 +137,16 @@ export class Exporter {
         this.#hasDatabases = settingsIn({ system: () => value }).databases === 'on';
       if (!isLiveKey(record, this.#backup.header.state)) continue;
       const type = (kind / 2) as ValueType;
-      const isAmbiguous = this.#hasDatabases === undefined && hasDatabaseMark(startOf(key));
+      const position = type === ValueType.string && key.equals(positionKey) && parsePosition(value.toString());
+      if (position) {
+        const { dates, cutDates = [] } = position.notes ?? {};
+        this.unshift = unshifter([dates, cutDates], this.#backup.header.dateMs);
+        continue;
+      }
       const keyInfo = this.#matchFilter(key, deadline);
+      const isAmbiguous =
+        (this.#hasDatabases === undefined && hasDatabaseMark(startOf(key))) ||
+        (!this.unshift && mayBeShifted(keyInfo?.expiresMs ?? 0));
       if (isAmbiguous || (keyInfo && type !== ValueType.string))
         heads.set(key.toString('latin1'), { type, deadline, position: spool.add(value, keyLength) });
       else if (keyInfo) {
@@ -135,7 +163,9 @@ export class Exporter {
     const { prefix } = this.#filter;
     if (key.length < prefix.length || database !== (this.#filter.database ?? database)) return undefined;
     if (prefix.length > 0 && prefix.compare(key, 0, prefix.length) !== 0) return undefined;
-    return { database, key, expiresMs: dateOf(deadline, this.#backup.header) };
+    const { unshift } = this;
+    const dateMs = dateOf(deadline, this.#backup.header);
+    return { database, key, expiresMs: unshift && dateMs !== undefined ? unshift(dateMs) : dateMs, unshift };
   }
 
   async *#spooledTexts(): AsyncGenerator<string> {

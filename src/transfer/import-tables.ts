@@ -17,7 +17,7 @@ import type { RecordWrite, Step } from '../client/tables/load-plan.js';
 import { definitionOf, isCatalog, storedCatalog, tableKeyOf } from '../client/tables/open.js';
 import { describeIndex } from '../client/tables/problems.js';
 import { verify } from '../client/tables/verify.js';
-import { printable, printNotice } from '../terminal/report.js';
+import { CliError, printable, printNotice } from '../terminal/report.js';
 import { displayKey, type ImportStats } from './import-stats.js';
 import { storedBytes } from './memory-estimate.js';
 import { Backlog, newScratch } from './scratch.js';
@@ -61,6 +61,15 @@ export function describeLoad(name: string, { counts }: Load, isDryRun = false): 
   return `table ${printable(name)}${isDryRun ? ' (dry run)' : ''}: ${text}\n`;
 }
 
+/** A user who may not read the catalog cannot even tell whether the keys belong to a table. */
+const explainDenial =
+  (name: string) =>
+  (error: Error): never => {
+    if (!hasCode(error, 'denied')) throw error;
+    const cause = `the user may not maintain a table under ${name}# (${error.message})`;
+    throw new CliError(printable(`${cause}; grant that, or pass --raw to copy its keys as they are`));
+  };
+
 /** Resolves with whether all records are valid. */
 async function repair(engine: Engine, name: string): Promise<boolean> {
   await sweepEntries(engine, name);
@@ -74,9 +83,7 @@ export class TableImport {
   /** The source's catalogs, and the open tables, by database and name. */
   readonly #catalogs = new Map<string, string>();
   readonly #tables = new Map<string, Table>();
-  /** The tables of the source through which the user may not write. */
-  readonly #denied = new Set<string>();
-  readonly #warnings = new Set<string>();
+  #hasWarnedOfOrphan = false;
   readonly #engines = new Map<number, Promise<Engine>>();
 
   constructor(host: Host) {
@@ -99,15 +106,16 @@ export class TableImport {
         const write = table && this.#writeOf(table, piece[at]!);
         if (write) (writes.get(table) ?? writes.set(table, []).get(table)!).push(write);
       }
-      await Promise.all([...writes].map(([{ load }, batch]) => load.write(batch)));
+      await Promise.all([...writes].map(([{ name, load }, batch]) => load.write(batch).catch(explainDenial(name))));
       const others = piece.filter((_, at) => !tables[at]);
-      const orphan = others.find(looksLikeRecord);
-      if (orphan && !this.#warnings.has('denied'))
-        this.#warnOnce(
-          'orphan',
+      const orphan = !this.#hasWarnedOfOrphan && others.find(looksLikeRecord);
+      if (orphan) {
+        this.#hasWarnedOfOrphan = true;
+        printNotice(
           `${displayKey(orphan.key)} looks like a record, but neither side has the catalog of its table; ` +
             'import that key too, or let sync() of the program build the indexes',
         );
+      }
       yield others;
     }
   }
@@ -125,7 +133,8 @@ export class TableImport {
       if (!table) continue;
       const own = keys.filter((_, at) => tables[at] === table).map((key) => tableKeyOf(textOf(key))!);
       if (own.some(({ kind }) => kind === 'catalog')) table.isExtra = true;
-      await table.load.write(own.filter(({ kind }) => kind === 'record').map(({ rest }) => ({ id: rest })));
+      const deletions = own.filter(({ kind }) => kind === 'record').map(({ rest }) => ({ id: rest }));
+      await table.load.write(deletions).catch(explainDenial(table.name));
     }
     return keys.filter((_, at) => !tables[at]);
   }
@@ -134,7 +143,7 @@ export class TableImport {
   async finish(): Promise<void> {
     const { options, stats } = this.#host;
     for (const { name, engine, load, wasInvalid, isExtra } of this.#tables.values()) {
-      await load.finish();
+      await load.finish().catch(explainDenial(name));
       if (wasInvalid && !(await repair(engine, name)))
         stats.reportProblem(`the table ${printable(name)} has invalid records`, 'see "distributed table verify"');
       if (isExtra && (options.dryRun || (await dropIfEmpty(engine, name))))
@@ -165,29 +174,13 @@ export class TableImport {
       if (!tableKeyOf(key) || !isText(key)) return '';
       const target = this.#databaseOf({ database });
       const place = placeOf(target, key);
-      if (!this.#tables.has(place) && !this.#denied.has(place) && !opening.has(place))
-        opening.set(place, this.#openUnlessDenied(place, target, textOf(tableKeyOf(key)!.name)));
+      const name = textOf(tableKeyOf(key)!.name);
+      if (!this.#tables.has(place) && !opening.has(place))
+        opening.set(place, this.#open(place, target, name).catch(explainDenial(name)));
       return place;
     });
     await Promise.all(opening.values());
     return places.map((place) => this.#tables.get(place));
-  }
-
-  #warnOnce(kind: string, text: string): void {
-    if (!this.#warnings.has(kind)) printNotice(printable(text));
-    this.#warnings.add(kind);
-  }
-
-  #openUnlessDenied(place: string, database: number, name: string): Promise<void> {
-    return this.#open(place, database, name).catch((error: unknown) => {
-      if (!hasCode(error, 'denied')) throw error;
-      if (this.#catalogs.has(place)) this.#denied.add(place);
-      const remedy = 'if they belong to a table, run "distributed table verify --repair" as a user who may';
-      this.#warnOnce(
-        'denied',
-        `the user may not read all keys under ${name}#, so they are copied as they are; ${remedy}`,
-      );
-    });
   }
 
   async #open(place: string, database: number, name: string): Promise<void> {

@@ -36,3 +36,12 @@ export function shiftedRange(span: DateSpan | undefined, nowMs = Date.now()): re
   if (!span) return [shiftedAfter(nowMs), nowMs + MAX_TTL_MS + SHIFT_MS + driftMs];
   return span.length === 0 ? [0, 0] : [span[0] - driftMs, span[1] + driftMs];
 }
+
+/** Whether any import, however long ago it was abandoned, can have shifted this date. */
+export const mayBeShifted = (dateMs: number): boolean => dateMs > SHIFT_MS - driftMs;
+
+/** Returns a function that restores a date as `--finish` does, given the spans that the import has recorded. */
+export function unshifter(spans: readonly (DateSpan | undefined)[], nowMs: number): (dateMs: number) => number {
+  const ranges = spans.map((span) => shiftedRange(span, nowMs));
+  return (dateMs) => (ranges.some(([after, before]) => dateMs > after && dateMs < before) ? dateMs - SHIFT_MS : dateMs);
+}

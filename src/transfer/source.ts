@@ -43,7 +43,7 @@ export interface Skip extends Pick<Item, 'database' | 'key'> {
 /** Yields the keys in pieces of bounded size. Throws CliError. */
 export type Source = AsyncIterable<readonly (Item | Part | Skip)[]>;
 
-/** Reports a problem with the import as a whole, which `--strict` makes an error. */
+/** Reports a problem with the import as a whole, which is an error without `--no-strict`. */
 export type ReportProblem = (problem: string, details: string) => void;
 
 /** What a source knows of its identity and its scope (consent.ts). It is complete once all keys have been read. */

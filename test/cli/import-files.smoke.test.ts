@@ -59,6 +59,21 @@ describe('JSON Lines', () => {
     await expect(read(Buffer.from(lines[0]!, 'utf16le'))).rejects.toThrow(/file: .* without a byte-order mark; save/);
   });
 
+  it('may have a long decimal rounded if the user allows it, but never an integer', async () => {
+    const allowing = (path: string) => jsonLines(path, { rounded: 'allow' });
+    const line = (number: string) => `{"key":"a","value":[${number}]}`;
+    expect(await read(line('0.10000000000000001'), allowing)).toEqual([{ key: 'a', value: '[0.1]' }]);
+    await expect(read(line('9007199254740993'), allowing)).rejects.toThrow(/as a string$/);
+  });
+
+  it.each([
+    ['2032-02-29 23:30-0100', Date.UTC(2032, 2, 1, 0, 30)],
+    ['2030-03-01t00:30:00.5+01:00', Date.UTC(2030, 1, 28, 23, 30, 0, 500)],
+    ['+012030-01-31T12:00z', Date.UTC(12_030, 0, 31, 12)],
+  ])('may expire at %s', async (expires, expiresMs) => {
+    expect(await read(JSON.stringify({ key: 'a', value: '', expires }))).toEqual([{ key: 'a', value: '', expiresMs }]);
+  });
+
   it('name their types in any letter case', async () => {
     const file = (hash: string, text: string) =>
       `{"key":"h","type":"${hash}","value":[["a","1"]]}\n{"key":"s","type":"${text}","value":"a"}`;
@@ -106,8 +121,15 @@ describe('JSON Lines', () => {
     ['{"key":"a"}', 'either "value" or "valueBase64"'],
     ['{"key":"a","value":1}', 'should be a string'],
     ['{"key":{"a":1},"value":"b"}', 'should be a string'],
-    ['{"key":"a","value":{"id":12345678901234567890}}', 'too large to keep exactly'],
-    ['{"key":"a","value":[-1e999]}', 'too large to keep exactly'],
+    ['{"key":"a","value":{"id":12345678901234567890}}', 'too many digits to keep exactly'],
+    ['{"key":"a","value":[-1e999]}', 'too many digits to keep exactly'],
+    ['{"key":"a","value":{"sum":402786194.06559563}}', 'too many digits.*--rounded allow'],
+    ['{"key":"a","value":[1e-999]}', 'too many digits'],
+    ['{"key":"a","type":"stream","ids":[["1-1",9007199254740993,"0-0"]]}', 'too many digits'],
+    ['{"key":"a","value":"b","expires":"2030-02-30T12:00:00Z"}', 'there is no date 2030-02-30'],
+    ['{"key":"a","value":"b","expires":"2031-02-29 12:00+0100"}', 'there is no date'],
+    ['{"key":"a","value":"b","expires":"2030-01-31 12:00+2500"}', 'there is no date'],
+    ['{"key":"a","type":"hash","value":[["f","v","2030-04-31T12:00:00Z"]]}', 'there is no date'],
     ['{"key":"a","valueBase64":"?"}', 'not base64'],
     ['{"key":"a","value":"\\udcff"}', 'half a surrogate pair'],
     ['{"key":"a","value":"b","ttl":5}', 'no field "ttl"'],

@@ -239,7 +239,7 @@ it.each(['export', 'backup save -'])('%s reports that a signal interrupted it', 
   expect(program.stderr).toBe('distributed: interrupted; the output is incomplete\n');
 });
 
-it('counts overwritten keys; --dry-run writes nothing, and --strict fails for a skipped key', async () => {
+it('counts overwritten keys; --dry-run writes nothing, and a skipped key is an error', async () => {
   await own('MSET', 'a', 'old', 'list', 'old', 'other', 'old');
   const path = join(folder, 'keys');
   const strings = ['a', 'twice', 'twice'].map((key) => ({ key, value: 'new' }));
@@ -249,15 +249,15 @@ it('counts overwritten keys; --dry-run writes nothing, and --strict fails for a 
   writeFileSync(path, linesOf(...strings, list, { key: 'other', type: 'graph' }));
   const reason = '  1 of type graph, which Distributed does not have (such as "other")';
   const { revision } = await node.status();
-  expect(await run(['import', path, '--dry-run'])).toMatchObject({
+  expect(await run(['import', path, '--dry-run', '--no-strict'])).toMatchObject({
     code: 0,
     stdout: `would copy 4 keys, skip 1\n${reason}\nwould overwrite 3 keys\n`,
   });
   expect((await node.status()).revision).toBe(revision);
-  expect(await run(['import', path, '--strict'])).toMatchObject({
+  expect(await run(['import', path])).toMatchObject({
     code: 1,
     stdout: `copied 4 keys, skipped 1\n${reason}\noverwrote 3 keys\n`,
-    stderr: 'distributed: 1 key cannot be copied, which --strict makes an error\n',
+    stderr: 'distributed: 1 key cannot be copied; pass --no-strict to accept that\n',
   });
   expect([await own('MGET', 'a', 'other'), await own('LLEN', 'list')]).toEqual([['new', 'old'], 1_500]);
 });
@@ -329,7 +329,8 @@ describe('permissions', () => {
     await fillAllTypes('app:');
     await fillAllTypes('other:');
     const [, , url] = wordsOnPage(/^REDISCLI_AUTH=password (.*)$/m);
-    const importing = () => run(['import', url!.replace(/@[^/]*/, `@${redisAt}`)], asImporter);
+    const importing = () =>
+      run(['import', url!.replace(/@[^/]*/, `@${redisAt}`), '--db', '0', '--no-strict'], asImporter);
     const report = /^copied 6 keys, skipped 6\n {2}6 that the Redis user may not read \(such as "other:\w+"\)\n/;
     expect(await importing()).toMatchObject({ code: 0, stderr: '', stdout: expect.stringMatching(report) });
     expect(await own('XPENDING', 'app:stream', 'workers')).toEqual([1, '1-0', '1-0', [['ada', '1']]]);

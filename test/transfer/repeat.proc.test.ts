@@ -146,7 +146,7 @@ it('export, backup save and import warn of an unfinished import, and keep their 
   ];
   await own(`SET note ${POSITION_KEY}`, 'SELECT 2', `SET ${POSITION_KEY} 1`);
   for (const args of commands) expect((await run(...args)).stderr).not.toContain('unfinished');
-  await own(`SET ${POSITION_KEY} 1`);
+  await run('set', POSITION_KEY, '1 {"phase":"following"}');
   for (const args of commands)
     expect(await run(...args)).toMatchObject({ code: 0, stderr: expect.stringContaining('is unfinished') });
 });

@@ -4,7 +4,14 @@ import { ValueType } from '../../store/collections.js';
 import { Contents } from '../collections/collection.js';
 import { lengthOf, sliceOf } from '../collections/large-strings.js';
 import type { TreeItem } from '../collections/tree.js';
-import { dateOfDeadline, deadlineOfField, earliestDeadline, expiredCount, pendingCount } from '../fields/deadlines.js';
+import {
+  dateOfDeadline,
+  deadlineOfField,
+  earliestDeadline,
+  expiredCount,
+  pendingCount,
+  timeAt,
+} from '../fields/deadlines.js';
 import type { Item, Keyspace } from '../keyspace.js';
 import { SCORE_BYTES, scoreIn } from '../numbers/scores.js';
 import { chunkBytes } from '../replies/chunks.js';
@@ -34,8 +41,17 @@ export const rdbString = (text: string): string => rdbLength(text.length) + text
 /** A value's RDB type code (`Encoding`), and its serialized bytes in chunks. */
 type EncodedValue = readonly [number, Iterable<string>];
 
+/** Converts the expiry date of a hash field to the one that is written. */
+type DateMap = (dateMs: number) => number;
+
 /** Encodes a key's value as RDB. The dialect matters only for streams, and for hashes with field TTLs. */
-export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect: Dialect): EncodedValue {
+export function encodeValue(
+  keyspace: Keyspace,
+  key: string,
+  item: Item,
+  dialect: Dialect,
+  mapDate?: DateMap,
+): EncodedValue {
   const encodeElements = (show: (entry: TreeItem) => string) => elements(new Contents(keyspace, item.value), show);
   switch (item.type) {
     case ValueType.list:
@@ -43,7 +59,7 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect
     case ValueType.set:
       return [Encoding.set, encodeElements((entry) => rdbString(entry.key))];
     case ValueType.hash:
-      return encodeHash(keyspace, new Contents(keyspace, item.value), dialect);
+      return encodeHash(keyspace, new Contents(keyspace, item.value), dialect, mapDate);
     case ValueType.zset:
       return [Encoding.zset, encodeElements(scoredMember)];
     case ValueType.stream:
@@ -57,14 +73,18 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect
 }
 
 /** Encodes a hash, omitting expired fields. */
-function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect): EncodedValue {
+function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect, mapDate?: DateMap): EncodedValue {
   const { logTime } = keyspace;
+  const dateOf = (deadline: number): number => {
+    const date = dateOfDeadline(keyspace, deadline);
+    return mapDate ? mapDate(date) : date;
+  };
   const count = rdbLength(hash.main.size - expiredCount(hash, logTime));
   const encodeElements = (head: string, show: (pair: string, date: number | undefined) => string) => {
     const showLive = ({ key, value }: TreeItem): string => {
       const deadline = deadlineOfField(hash, key);
       if (deadline !== 0 && deadline <= logTime) return '';
-      return show(rdbString(key) + rdbString(value), deadline === 0 ? undefined : dateOfDeadline(keyspace, deadline));
+      return show(rdbString(key) + rdbString(value), deadline === 0 ? undefined : dateOf(deadline));
     };
     return elements(hash, showLive, head);
   };
@@ -72,7 +92,11 @@ function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect): Encod
     return [Encoding.hash, encodeElements(count, (pair) => pair)];
   if (dialect === 'valkey-9')
     return [Encoding.valkeyExpiringHash, encodeElements(count, (pair, date) => pair + littleEndian(date ?? -1))];
-  const earliestDate = dateOfDeadline(keyspace, earliestDeadline(hash));
+  let earliestDate = dateOf(earliestDeadline(hash));
+  // The map need not keep the order of the dates.
+  if (mapDate)
+    for (const { key } of hash.side.entries(0, hash.side.size / 2))
+      earliestDate = Math.min(earliestDate, dateOf(timeAt(key, 1)));
   const show = (pair: string, date: number | undefined) =>
     rdbLength(date === undefined ? 0 : date - earliestDate + 1) + pair;
   return [Encoding.expiringHash, encodeElements(littleEndian(earliestDate) + count, show)];

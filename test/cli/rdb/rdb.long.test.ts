@@ -152,7 +152,7 @@ it.each([
   ['redis-8.8', ['skipped 2', '1 of type array', '1 of type vectorset']],
   ['valkey-9.1', ['skipped 0']],
 ])('imports the gzipped file of %s', async (name, reports) => {
-  const { stdout, stderr } = await importFile(beside(`${name}.rdb.gz`));
+  const { stdout, stderr } = await importFile(beside(`${name}.rdb.gz`), '--no-strict');
   expect(stderr).toBe('distributed: loaded the function library "lib"\n');
   expect(await ask(ours, lines('FCALL f 0; FUNCTION FLUSH'))).toEqual([null, 'OK']);
   for (const text of [...reports, 'copied 45 keys']) expect(stdout).toContain(text);

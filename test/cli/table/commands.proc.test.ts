@@ -91,15 +91,29 @@ it('cache add warns of a table, and so do its writers', async () => {
   expect((await run('table put app/users {"id":"a"}')).stderr.match(/prefix of a cache/g)).toHaveLength(1);
 });
 
-it('a user who may only write copies the keys as they are, with a warning', { tags: 'slow' }, async () => {
+it('a user who may only write needs --raw to import the keys of a table', { tags: 'slow' }, async () => {
   const { db, users, run } = await withUsers(3);
   const { stdout: file } = await run('export app/');
   await db.deletePrefix('app/');
   const env = { DISTRIBUTED_USER: 'writer', DISTRIBUTED_PASSWORD: 'an example password' };
   await db.command('ACL', 'SETUSER', 'writer', 'on', `>${env.DISTRIBUTED_PASSWORD}`, '%W~app/*', '+@all', '-@admin');
-  expect(await run('import -', file, env)).toMatchObject({ code: 0, stderr: has('copied as they are') });
+  const record = file.split('\n').find((line) => line.includes('#r/'))!;
+  for (const input of [file, record])
+    expect(await run('import -', input, env)).toMatchObject({ code: 1, stderr: has('pass --raw') });
+  expect(await db.command('DBSIZE')).toBe(0);
+  expect(await run('import - --raw', file, env)).toMatchObject({ code: 0, stderr: '' });
   expect(await users.verify()).toEqual(clean(3));
   expect(await run('del app/users#r/u0', '', env)).toMatchObject({ code: 0, stderr: has('bypasses') });
+});
+
+it('an import names --raw if its user may not run transactions', { tags: 'slow' }, async () => {
+  const { db, users, run } = await withUsers(3);
+  const { stdout: file } = await run('export app/');
+  await users.delete('u0');
+  const env = { DISTRIBUTED_USER: 'plain', DISTRIBUTED_PASSWORD: 'an example password' };
+  await db.command('ACL', 'SETUSER', 'plain', 'on', `>${env.DISTRIBUTED_PASSWORD}`, '~app/*', '+@all', '-@transaction');
+  expect(await run('import -', file, env)).toMatchObject({ code: 1, stderr: has('pass --raw') });
+  expect(await users.verify()).toEqual(clean(2));
 });
 
 it('an export comes back exactly', { tags: 'slow' }, async () => {

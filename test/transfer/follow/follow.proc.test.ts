@@ -21,6 +21,12 @@ it('follows with TLS and a password, and status warns until the import is finish
   await migration.caughtUp(await migration.follow());
   const status = async () => (await runProgram(['status', '--at', cluster.nodes[0]!.address])).stderr;
   expect(await status()).toContain('an import is unfinished');
+  const exported = await runProgram(['export', '--db', '0', '--at', cluster.nodes[0]!.address]);
+  const { key, expires } = JSON.parse(exported.stdout) as { key: string; expires: string };
+  expect([key, Date.parse(expires)]).toEqual([
+    'session',
+    expect.closeTo(await redis.call('PEXPIRETIME', 'session'), -4),
+  ]);
   expect(await migration.run('--finish')).toMatchObject({ code: 0, stdout: 'finished: the cluster has 2 keys\n' });
   expect(await status()).not.toContain('import');
   expect(await differences(redis, target)).toEqual({ keys: 2, different: [] });
