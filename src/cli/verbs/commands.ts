@@ -150,10 +150,7 @@ was ended because of the lock; 124 the lock stayed taken; 125 error; 126 the com
 function addLock(command: Command, finish: Finish): void {
   const examples = ['distributed lock migrate -- ./migrate.sh', 'distributed lock report --wait 0 -- make report'];
   const ttl = option('--ttl <time>', 'how long the lock outlives a dead holder', values.duration(1_000, dayMs));
-  const { outputError } = command.configureOutput();
-  const withRemedy = (text: string) => text.replace(/unknown option '.*'/, '$&; put -- before the command to run');
   command
-    .configureOutput({ outputError: (text, write) => outputError!(withRemedy(text), write) })
     .description('Waits for a lock, runs a command, and releases the lock when the command has ended.')
     .usage('[options] <name> -- <command...>')
     .argument('<name>')
