@@ -116,6 +116,8 @@ describe("the CLI's display of a reply", () => {
 
 it('measures text in columns, and breaks it between words', () => {
   expect(['abc', 'e\u0301', '日本', '한글', 'ｱ', 'Ａ', '😀', '🇩🇪'].map(widthOf)).toEqual([3, 1, 4, 4, 1, 2, 2, 2]);
+  // A circled number is of ambiguous width, although it lies among wide characters.
+  expect(widthOf('\u3248')).toBe(1);
   expect(wrap('one two three 日本語日本語', 7)).toEqual(['one two', 'three', '日本語', '日本語']);
 });
 

@@ -3,6 +3,7 @@
  *
  * Invariant: no line of a table is wider than its view, provided that the view has at least `minViewWidth` columns.
  */
+import { eastAsianWidth } from 'get-east-asian-width';
 import type { Paint, Style } from './style.js';
 
 export interface View {
@@ -11,17 +12,10 @@ export interface View {
 }
 
 const zeroWidth = /(?!\u00ad)[\p{Mn}\p{Me}\p{Cf}\u1160-\u11ff]/u;
-/** Emoji, and the classes Wide and Fullwidth of Unicode Standard Annex 11. A flag emoji is two narrow characters. */
-const doubleWidth = [
-  /(?!\p{Regional_Indicator})\p{Emoji_Presentation}/u,
-  /[\u1100-\u115f\u2329\u232a\u2e80-\u303e\u3041-\ua4cf\ua960-\ua97f\uac00-\ud7a3\uf900-\ufaff\ufe10-\ufe19]/u,
-  /[\ufe30-\ufe6f\uff01-\uff60\uffe0-\uffe6\u{16fe0}-\u{1b2ff}\u{1f200}-\u{1f265}\u{20000}-\u{3fffd}]/u,
-];
 
 function charWidth(char: string): number {
   if (char < '\u0300') return 1;
-  if (zeroWidth.test(char)) return 0;
-  return doubleWidth.some((range) => range.test(char)) ? 2 : 1;
+  return zeroWidth.test(char) ? 0 : eastAsianWidth(char.codePointAt(0)!);
 }
 
 /** The number of columns that a text takes, as `wcswidth` counts them. */
