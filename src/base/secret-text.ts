@@ -44,6 +44,8 @@ const textForms: readonly (readonly [RegExp, string])[] = [
   [/^-----BEGIN TRUSTED CERTIFICATE/m, 'it has trust settings; remove them with openssl x509'],
   [/-----BEGIN [A-Z ]+-----(\\[rn]| +[\w+/]{16})/, 'its line breaks were replaced by \\n or by spaces'],
   [/^\s*LS0tLS1CRUdJT/, 'it is PEM in base64, as in a Kubernetes Secret; decode it with base64 -d'],
+  [/-----BEGIN (?!.*-----END )/s, 'it is cut short; copy it again'],
+  [/^\s*$/, 'it is empty'],
 ];
 
 /** Names the format of a file that is not usable PEM, and how to convert it, for an error message. */

@@ -111,7 +111,7 @@ export function contextOf(tls: TlsOptions): SecureContext {
 /** Matches a certificate or unencrypted key anywhere in a PEM file, which may also hold other blocks. */
 const usableBlock = /^-----BEGIN [A-Z\d ]*(CERTIFICATE|(?<!ENCRYPTED |OPENSSH )PRIVATE KEY)-----[ \t]*\n(?!Proc-Type)/m;
 
-/** Returns the CA, certificate and key as PEM. Throws for other known formats; Node.js silently ignores such a CA. */
+/** Returns the CA, certificate and key as PEM. Throws for any other content; Node.js silently ignores such a CA. */
 export function pemTexts(tls: TlsOptions): { ca?: string; cert?: string; key?: string } {
   const texts: { ca?: string; cert?: string; key?: string } = {};
   for (const part of ['ca', 'cert', 'key'] as const) {
@@ -119,8 +119,7 @@ export function pemTexts(tls: TlsOptions): { ca?: string; cert?: string; key?: s
     if (content === undefined) continue;
     try {
       const text = pemText(typeof content === 'string' ? content : Buffer.from(content));
-      const formatProblem = !usableBlock.test(text) && describeNonPem(text);
-      if (formatProblem) throw new Error(formatProblem);
+      if (!usableBlock.test(text)) throw new Error(describeNonPem(text) ?? 'it has no certificate or key');
       texts[part] = text;
     } catch (error) {
       throw new TypeError(`the TLS ${part} is no usable PEM: ${(error as Error).message}`);

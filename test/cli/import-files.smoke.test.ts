@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { etcdKeys, jsonLines } from '../../src/transfer/files.js';
+import { etcdKeys, fileKeys, jsonLines } from '../../src/transfer/files.js';
 import { reasons } from '../../src/transfer/source.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'distributed-import-'));
@@ -141,6 +141,14 @@ describe('JSON Lines', () => {
     const content = Buffer.from(`${good}\r\n${line}\r\n${good}`, 'latin1');
     await expect(read(content)).rejects.toThrow(new RegExp(`file, line 3: .*${cause}`));
   });
+});
+
+it.each([
+  'utf8',
+  'utf16le',
+] as const)('the error names an RDB file that a shell has converted to %s', async (encoding) => {
+  const reading = read(Buffer.from('\ufeffREDIS0010\xfa', encoding), (path) => fileKeys(path, {}));
+  await expect(reading).rejects.toThrow('converted as text');
 });
 
 describe('the output of etcdctl', () => {

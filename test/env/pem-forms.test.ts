@@ -42,9 +42,15 @@ it.each([
   ['cert', 'follows -----END', Buffer.from(cert.trim() + cert)],
   ['cert', 'not UTF-8', Buffer.from(`# Zo\xeb\n${cert}`, 'latin1')],
   ['key', 'without a byte-order mark', unmarkedForms['UTF-16LE']!(key)],
+  ['cert', 'empty', Buffer.of()],
   ['cert', 'line breaks', Buffer.from(cert.replaceAll('\n', ' '))],
 ])('the error for a %s that is not PEM names its actual format: %s', (part, form, content) => {
   const paths = { cert: join(folder, 'cert'), key: join(folder, 'key'), [part]: saved('other', content) };
   expect(() => readCertAndKey(paths)).toThrow(new RegExp(`other does not hold .* in PEM format: it.*${form}`));
   expect(() => contextOf({ [part === 'cert' ? 'ca' : 'key']: content })).toThrow(form);
+});
+
+it('the error names a CA file that is cut short, or has other text', () => {
+  expect(() => readCaCertificates(saved('cut', cert + cert.slice(0, 200)))).toThrow('it is cut short');
+  expect(() => contextOf({ ca: '404 Not Found' })).toThrow('it has no certificate');
 });
