@@ -251,8 +251,8 @@ describe('locks', () => {
   it('a search that spans several requests reports its progress, and says when its result is truncated', async () => {
     const names = numbered(500).map((n) => `${n}\0lock:${'0'.repeat(24)}`);
     const pages = [...numbered(29).map(() => ['a', 'b']), names];
-    const read = async (command: string, from: string, _to: string, option: string) => {
-      if (command !== 'RANGE' || option !== 'LIMIT') return { entries: [], next: null };
+    const read = async (command: string, from: string, ...options: unknown[]) => {
+      if (command !== 'RANGE' || options.includes('REVISIONS')) return { entries: [], next: null };
       return { keys: pages[Number(from)], next: Number(from) + 1 < pages.length ? `${Number(from) + 1}` : null };
     };
     const locks = new Locks();

@@ -12,7 +12,7 @@ import { Load } from '../../client/tables/load.js';
 import { existsReason } from '../../client/tables/load-plan.js';
 import { definitionOf, type OpenDefinition, storedCatalog, storedIndexes } from '../../client/tables/open.js';
 import { describeIndex, notBuilt, shellWord } from '../../client/tables/problems.js';
-import { validated } from '../../client/tables/schema/records.js';
+import { replacementFrom } from '../../client/tables/schema/put.js';
 import { readInput } from '../../terminal/input.js';
 import { CliError, printable, printNotice } from '../../terminal/report.js';
 import { describeLoad, describeRefusal } from '../../transfer/import-tables.js';
@@ -45,7 +45,7 @@ export async function put(engine: Engine, flags: TableFlags, name: string, json?
     throw new CliError(`put needs a JSON object, with double quotes around names and text: '{"id":"1"}'`, 2);
   if (!fields) throw new CliError('put needs a JSON object: as an argument, or from a pipe or file', 2);
   const definition = await definitionFor(engine, flags, name);
-  const validate = async () => validated(definition, jsonRow(fields, source, 1).fields);
+  const validate = async () => replacementFrom(definition, jsonRow(fields, source, 1).fields);
   const record = await validate().catch(({ message }: Error) => printNotice(printable(message)));
   if (!record) return 1;
   const load = await beginLoad(engine, { ...flags, replace: true }, definition);

@@ -72,7 +72,7 @@ export async function verify(engine: Engine, flags: TableFlags, name: string): P
     ...invalid.map((id) => `  ${JSON.stringify(id)} is invalid or a duplicate; put or delete it, and repair again`),
     ...refused.map((id) => `  ${JSON.stringify(id)} does not match the schema; put or delete it`),
     ...outdated.map(
-      (id) => `  ${JSON.stringify(id)} would be changed by the schema; backfill or convert it, or declare computed`,
+      (id) => `  ${JSON.stringify(id)} would be changed by the schema; backfill or convert it, or correct the schema`,
     ),
   );
   return invalid.length + refused.length > 0 || (missing + extra > 0 && !flags.repair) ? 1 : 0;

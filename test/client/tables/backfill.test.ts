@@ -12,15 +12,30 @@ const Newer = withSchema((user) => ({ team: 'none', ...user }));
 const fill = (db: Db, count: number) =>
   together(count, (n) => db.table(Plain).insert({ id: `u${n}`, score: 1 }, n % 2 ? { ttlMs: 3_600_000 } : {}));
 
-it.each<[string, (db: Db) => Promise<unknown>]>([
-  ['an update', (db) => db.table(Newer).update('u0', ({ team }) => ({ team: `${team}!` }))],
-  ['a failing update', (db) => rejectionOf(db.table(Newer).update('u0', ({ team }) => ({ team: team!.trim() })))],
-  ['an index build', (db) => db.table(Newer).sync()],
-])('%s that meets an old record warns', (_, call) =>
-  onOneNode(async ({ db, warnings }) => {
+it('the function of an update sees the default that an old record lacks', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1);
+    expect((await db.table(Newer).update('u0', ({ team }) => ({ team: `${team}!` })))?.team).toBe('none!');
+  }));
+
+it('a new index on a new field finds the old records, which keep their TTLs and retired fields', () =>
+  onOneNode(async ({ db }) => {
     await fill(db, 3);
-    await call(db);
-    expect(warnings).toEqual([expect.stringMatching(/lacks the field "team".*backfill: true/)]);
+    const deadline = await db.command('PEXPIRETIME', 'app/users#r/u1');
+    const users = db.table({ ...Newer, retired: ['score'] });
+    await users.sync();
+    const expected = [0, 1, 2].map((n) => ({ id: `u${n}`, score: 1, team: 'none' }));
+    expect(await all(users.list('byTeam', { where: { team: 'none' } }))).toEqual(expected);
+    expect(await db.command('PEXPIRETIME', 'app/users#r/u1')).toBe(deadline);
+    expect(await db.table(Newer).verify()).toEqual(clean(3));
+  }));
+
+it('an index is not built without the records that cannot get its field', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1);
+    const users = db.table(withSchema((user) => ({ team: 'none', ...user, score: user.score! * 100 })));
+    await expect(users.sync()).rejects.toThrow('score: the schema changes its own output');
+    expect((await rejectionOf(users.page('byTeam'))).code).toBe('no-index');
   }));
 
 it('backfill adds fields beside writers, before the index is ready, and keeps TTLs', () =>
@@ -53,7 +68,7 @@ it('backfill fills a new unique index and nested fields, and changes no stored v
     const schema = schemaOf<User>(({ id, score, note, email = `${id}@` }) => ({
       id,
       email,
-      score: score! * 100,
+      score,
       note: (note as object[]).map((item) => ({ b: 2, ...item })),
     }));
     const users = db.table(defineTable('app/users', { schema, unique: { email: ['email'] } }));
@@ -84,7 +99,8 @@ it('backfill adds no field to the wrong element of an array that the schema sort
       items.map(({ score = 0 }) => ({ score, label: `${score}` })).sort((a, b) => a.score - b.score);
     const users = db.table(withSchema(({ id, note }) => ({ id, note: sorted(note as User[]) })));
     expect(await users.sync({ backfill: true })).toMatchObject({ backfilled: 0, refused: ['a'] });
-    expect((await users.update('a', {}))?.note).toMatchObject([{ label: '1' }, { label: '2' }]);
+    const updated = await users.update('a', ({ note }) => ({ note: (note as User[]).toReversed() }));
+    expect(updated?.note).toEqual([1, 2].map((score) => ({ score, label: `${score}` })));
   }));
 
 /** A table whose schema waits for `work`. */

@@ -98,8 +98,8 @@ it('upsert finds the converted value, writes no unchanged record, and converts n
       'a',
       writes,
     ]);
-    await users.put({ id: 'a', email: 'a', note: 'secret' });
-    expect((await rejectionOf(users.upsert('id', { id: 'a', email: 'a' }, { score: 1 }))).code).toBe('invalid');
+    await users.insert({ id: 'c', email: 'c', note: 'secret' });
+    expect((await rejectionOf(users.upsert('id', { id: 'c', email: 'c' }, { score: 1 }))).code).toBe('invalid');
   }));
 
 it('no value from a request body widens a call', () =>

@@ -1,8 +1,9 @@
-/** `computed` and `retired`, and what a table without them accepts or warns of. */
+/** `computed` and `retired`, and what a table without them refuses. */
 import { randomUUID } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { type Db, defineTable } from '../../../src/client/client.js';
 import { onOneNode } from '../messaging/support.js';
+import { rejectionOf } from '../transactions/support.js';
 import { clean, type Row, schemaOf } from './support.js';
 
 type Declared = { computed?: string[]; retired?: string[] };
@@ -28,10 +29,23 @@ it.each<[string, unknown, (x: never) => unknown, unknown]>([
     expect(updated).toEqual({ id, x: expected, name: 'b' });
   }));
 
-it('a random field that the schema never reads needs no declaration', () =>
+it('a schema that sets a creation time and a key renews neither, and the error first advises a default', () =>
   onOneNode(async ({ db }) => {
-    const rows = tableOf(db, ({ name }) => ({ id, name, etag: `x${randomUUID()}` }));
-    expect(await rows.update(id, { ...(await rows.insert({ id })), name: 'b' })).toMatchObject({ name: 'b' });
+    let time = 2e12;
+    const rows = tableOf(db, ({ name }) => ({ id, name, createdAt: time++, apiKey: randomUUID() }));
+    const stored = await rows.insert({ id });
+    for (const write of [() => rows.update(id, { name: 'b' }), () => rows.put(stored)])
+      await expect(write()).rejects.toThrow(/createdAt: .* apiKey: .*; make the value a default.*Only if .*computed/);
+    expect(await rows.get(id)).toEqual(stored);
+  }));
+
+it.each([2, 3, 4, 5])('an undeclared clock that ticks in run %i never changes its stored time', (tickingRun) =>
+  onOneNode(async ({ db }) => {
+    let runs = 0;
+    const rows = tableOf(db, (row) => ({ ...row, createdAt: Number(++runs >= tickingRun) }));
+    await rows.insert({ id });
+    await rows.update(id, { name: 'b' }).catch(({ code }) => expect(code).toBe('invalid'));
+    expect((await rows.get(id))!.createdAt).toBe(0);
   }));
 
 it('one unsettled record does not block updates of others', () =>
@@ -54,51 +68,13 @@ it.each([{}, { computed: [] }])('a patch cannot start a conversion that every ru
     expect(await rows.get(id)).toEqual({ id, prices: [1] });
   }));
 
-it.each([{}, { computed: [] }])('a patch may cause a clean-up that settles on its second run, with %j', (declared) =>
-  onOneNode(async ({ db }) => {
-    const convert = (row: Row) => ({ id, tags: [...new Set(row.tags as string[])].map((tag) => tag.toLowerCase()) });
-    const rows = tableOf(db, convert, declared);
-    await rows.insert({ id, tags: ['go'] });
-    expect(await rows.update(id, { tags: ['go', 'go', 'Go'] })).toEqual({ id, tags: ['go', 'go'] });
-  }));
-
 it('advice names a bounded number of fields', () =>
-  onOneNode(async ({ db, warnings }) => {
+  onOneNode(async ({ db }) => {
     const fields = Object.fromEntries(Array.from({ length: 3_000 }, (_, n) => [`field${n}`, 1]));
     await tableOf(db).insert({ id, ...fields });
-    await tableOf(db, (row) => ({ id, hasFields: row.hasFields ?? Object.keys(row).length > 1 })).update(id, {});
-    expect(warnings).toContainEqual(expect.stringContaining('"field31", /* and 2968 more */]'));
-    expect(warnings.join().length).toBeLessThan(2_000);
-  }));
-
-it('only the update that warns runs the schema to find the consumed fields', () =>
-  onOneNode(async ({ db, warnings }) => {
-    const fields = Object.fromEntries(Array.from({ length: 100 }, (_, n) => [`field${n}`, 1]));
-    await Promise.all(['a', 'b'].map((id) => tableOf(db).insert({ id, ...fields })));
-    let runs = 0;
-    const rows = tableOf(db, (row) => {
-      runs++;
-      return { id: row.id, hasFields: row.hasFields ?? Object.keys(row).length > 1 };
-    });
-    await rows.update('a', {});
-    expect(warnings).toContainEqual(expect.stringContaining('from a field that it drops'));
-    runs = 0;
-    await rows.update('b', {});
-    expect(runs).toBeLessThanOrEqual(3);
-  }));
-
-let tokens = 0;
-it.each<[string, () => unknown]>([
-  ['UUID', randomUUID],
-  ['number', () => ++tokens],
-  ['time', () => 2e12 + ++tokens],
-])('a conversion to a %s causes a warning, and with computed a refusal', (_, token) =>
-  onOneNode(async ({ db, warnings }) => {
-    const convert = (row: Row) => ({ ...row, card: row.card && token() });
-    await tableOf(db, convert).insert({ id, card: '4111' });
-    await tableOf(db, convert).update(id, {});
-    expect(warnings).toEqual([expect.stringContaining('computed: ["card"]')]);
-    await expect(tableOf(db, convert, { computed: [] }).update(id, {})).rejects.toThrow('card: the schema changes');
+    const { message } = await rejectionOf(tableOf(db, (row) => ({ id, n: Object.keys(row).length })).update(id, {}));
+    expect(message).toContain('"field31", /* and 2968 more */]');
+    expect(message.length).toBeLessThan(2_000);
   }));
 
 it('a numbered line can be removed once the old field of the lines is retired', () =>
@@ -122,24 +98,28 @@ it.each([{}, { computed: [] }, { computed: ['hash'] }])('a retired password stay
     expect([await rows.update(id, {}), warnings]).toEqual([changed, []]);
   }));
 
-it.each<[string, typeof renaming, object, object | undefined, RegExp]>([
+it.each<[string, typeof renaming, object, object, RegExp]>([
   [
     'overrides a patch',
     (row) => ({ ...renaming(row), newer: undefined }),
     { bio: 'old', newer: 1 },
     { about: 'new' },
-    /"about".*retired: \["bio"\]/,
+    /about: .*retired: \["bio", "newer"\]/,
   ],
-  ['overrides a stored value', hashing, { password: 'old', hash: 'new' }, {}, /"hash".*retired: \["password"\]/],
-  ['is patched in vain', () => ({ id }), { bio: 'old' }, { bio: 'new' }, /not stored.*retired: \["bio"\]/],
-  ['outlasts a backfill', hashing, { password: 'old' }, undefined, /"hash".*retired: \["password"\]/],
-])('an undeclared field that %s causes a warning', (_, convert, stored, patch, warning) =>
-  onOneNode(async ({ db, warnings }) => {
-    await tableOf(db).insert({ id, ...stored });
-    const rows = tableOf(db, convert);
-    await (patch ? rows.update(id, { ...patch }) : rows.sync({ backfill: true }));
-    expect(warnings).toContainEqual(expect.stringMatching(warning));
-    expect(Object.values((await rows.get(id))!)).toContain('old');
+  ['overrides a stored value', hashing, { password: 'old', hash: 'new' }, {}, /hash: .*retired: \["password"\]/],
+  [
+    'is patched in vain',
+    () => ({ id }),
+    { bio: 'old' },
+    { bio: 'new' },
+    /bio: the schema drops it.*retired: \["bio"\]/,
+  ],
+  ['is hashed anew in each run', hashing, { password: 'old' }, {}, /hash: .*retired: \["password"\]/],
+])('an undeclared field that %s makes the update reject', (_, convert, fields, patch, message) =>
+  onOneNode(async ({ db }) => {
+    const stored = await tableOf(db).insert({ id, ...fields });
+    await expect(tableOf(db, convert).update(id, { ...patch })).rejects.toThrow(message);
+    expect(await tableOf(db).get(id)).toEqual(stored);
   }));
 
 it('a retired value is converted also if only the patch makes the record valid', () =>
@@ -150,7 +130,7 @@ it('a retired value is converted also if only the patch makes the record valid',
     expect(await rows.update(id, { age: 1 })).toEqual({ id, about: 'old', age: 1 });
   }));
 
-it('upsert with an empty patch only finds if computed is declared, and never refuses what it finds', () =>
+it('upsert with an empty patch only finds, and never refuses what it finds', () =>
   onOneNode(async ({ db }) => {
     let time = 2e12;
     const stamping = (row: Row) => ({ ...row, at: time++ });
@@ -160,7 +140,6 @@ it('upsert with an empty patch only finds if computed is declared, and never ref
       for (const options of [{}, { ttlMs: 60_000 }])
         expect(await table.upsert('id', { id }, {}, options)).toEqual({ record, inserted: false });
     expect(await db.command('PTTL', 't#r/a')).toBeGreaterThan(0);
-    expect((await tableOf(db, stamping).upsert('id', { id }, {})).record.at).toBeGreaterThan(Number(record.at));
   }));
 
 it('a backfill removes retired fields at any depth, and keeps computed and unknown ones', () =>
@@ -197,28 +176,25 @@ it.each([
   );
 });
 
-it('without computed, verify does not bury a changed unique value under timestamps', () =>
+it('verify lists the records that the schema would change outside computed, or that lack a computed field', () =>
   onOneNode(async ({ db }) => {
     let time = 2e12;
-    const schema = schemaOf<Row>((row) => ({ ...row, email: `${row.email}`.toLowerCase(), at: time++ }));
-    const options = { schema, unique: { email: ['email'] }, indexes: { byTime: ['at'] } } as const;
-    const rows = db.table(defineTable('t', options as never));
+    const convert = (row: Row) => ({ ...row, email: `${row.email}`.toLowerCase(), at: time++ });
+    const rows = tableOf(db, convert, { computed: ['at'] });
     await rows.insert({ id, email: 'Ada' });
-    expect(await rows.verify()).toStrictEqual(clean(1));
     await tableOf(db).insert({ id: 'b', email: 'Bob', at: 1 });
-    expect((await rows.verify()).outdated).toEqual(['b']);
-    expect((await tableOf(db, (row) => ({ ...row, at: 0 }), { computed: [] }).verify()).outdated).toEqual([id, 'b']);
+    await tableOf(db).insert({ id: 'c', email: 'cy' });
+    expect((await rows.verify()).outdated).toEqual(['b', 'c']);
+    expect((await tableOf(db, convert).verify()).outdated).toEqual([id, 'b', 'c']);
   }));
 
 it('a backfill does not restore a former password, and both of its remedies work', () =>
-  onOneNode(async ({ db, warnings }) => {
+  onOneNode(async ({ db }) => {
     for (const id of 'ab') await tableOf(db).insert({ id, password: 'old', hash: 'new' });
     const rows = tableOf(db, hashing, { computed: ['hash'], retired: ['password'] });
     expect(await rows.sync({ backfill: true })).toMatchObject({ backfilled: 0, refused: ['a', 'b'] });
-    await (await db.openTable('t')).update(id, { password: undefined });
-    expect(await rows.update(id, {})).toEqual({ id, hash: 'new' });
+    expect(await rows.update(id, { hash: 'new' })).toEqual({ id, hash: 'new' });
     expect(await rows.update('b', {})).toEqual({ id: 'b', password: 'old', hash: 'new' });
-    expect(warnings.at(-1)).toContain('"b" keeps both the retired field "password" and its successor "hash"');
     expect(await rows.update('b', { password: 'old' })).toEqual({ id: 'b', hash: expect.stringMatching(/:old$/) });
   }));
 
@@ -237,16 +213,9 @@ it.each<[string, (row: Row) => object, object]>([
     // Without an age, only the patch makes the record valid.
     for (const age of [{ age: 1 }, {}]) {
       await tableOf(db).put({ id, ...both, ...age, bio: 'text' });
-      const updated = await rows.update(id, (row) => ({ ...patchOf(row), age: 2 }));
+      const updated = await rows.update(id, (row) => ({ ...patchOf(row), age: 2 }), { ignoreUndefined: false });
       expect(updated).toEqual({ id, age: 2, about: 'text', ...expected });
     }
-  }));
-
-it('without computed, upsert with an empty patch rejects a record that the schema refuses', () =>
-  onOneNode(async ({ db }) => {
-    await tableOf(db).insert({ id });
-    const rows = tableOf(db, (row) => ({ ...row, age: Number(row.age) }));
-    await expect(rows.upsert('id', { id, age: 1 }, {})).rejects.toMatchObject({ code: 'invalid' });
   }));
 
 it('a patch wins over the retired value that it repeats', () =>

@@ -92,7 +92,7 @@ export class Tables {
     const write = random.pick<(table: ReturnType<typeof tableOf>) => Promise<unknown>>([
       (table) => table.insert({ id, nick: id, ...patch }, options),
       (table) => table.put({ id, nick: id, ...patch }, options),
-      (table) => table.update(id, patch, options),
+      (table) => table.update(id, patch, { ...options, ignoreUndefined: false }),
       (table) => table.update(id, { team: patch.team }),
       (table) => table.delete(id),
     ]);
