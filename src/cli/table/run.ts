@@ -12,7 +12,6 @@ import { isTerminal, print } from '../verbs/output.js';
 import { jsonLine } from './export.js';
 import type { TableFlags } from './flags.js';
 import { definitionFor } from './import.js';
-import { shortSearchPages } from './keys.js';
 
 export { exportRecords } from './export.js';
 export { importRecords, put } from './import.js';
@@ -20,6 +19,8 @@ export { importRecords, put } from './import.js';
 const report = ({ json }: TableFlags, value: object, ...lines: string[]) =>
   print(json ? jsonLine(value) : lines.map((line) => `${printable(line)}\n`).join(''));
 const countOf = async (engine: Engine, name: string) => Number(await engine.read(['COUNT', recordKey(name)]));
+
+const shortSearchPages = 100;
 
 export async function list(engine: Engine, flags: TableFlags, prefix = ''): Promise<number> {
   for await (const name of tableNames(engine, prefix, flags.quick && shortSearchPages))

@@ -1,26 +1,27 @@
-/** Warns of a table under the prefix of a cache, where eviction deletes records and entries one by one. */
-
+/** Keeps a table out of a cache, where eviction would delete its records and entries one by one. */
 import { storedKey } from '../../protocol/databases.js';
 import type { Core } from '../core/core.js';
+import { DistributedError } from '../core/errors.js';
 import { perClient } from '../core/per-client.js';
 
-/** Limits the checks, because a program may have a table for each tenant. */
-const maxTables = 1_000;
-/** For each client, the checked tables, and whether it has warned of them. */
-const checkedTablesOf = perClient(() => new Map<string, boolean>());
+/** Concurrent checks of one client share a request. */
+const requestOf = perClient((): { running?: Promise<string[]> | undefined } => ({}));
 
-/** Checks each table once, or with `isFresh` until it has warned. It never rejects. */
-export async function warnIfEvictable(core: Core, name: string, isFresh = false): Promise<void> {
-  const checked = checkedTablesOf(core);
-  if (checked.has(name) ? !isFresh : checked.size >= maxTables) return;
-  checked.set(name, checked.get(name) ?? false);
+async function cachePrefixes(core: Core): Promise<string[]> {
+  // A user may be denied STATUS. Any other failure also meets the write, which reports it.
   const status = await core.read(['STATUS'], { isUpkeep: true }).catch(() => ({}));
+  requestOf(core).running = undefined;
+  return (status as { caches?: Buffer[] }).caches?.map((prefix) => atob(`${prefix}`)) ?? [];
+}
+
+export async function refuseIfEvictable(core: Core, name: string): Promise<void> {
+  const request = requestOf(core);
+  request.running ??= cachePrefixes(core);
   const root = storedKey(core.database, Buffer.from(`${name}#`).toString('latin1'));
-  const prefixes = (status as { caches?: Buffer[] }).caches?.map((prefix) => atob(`${prefix}`));
-  if (checked.get(name) || !prefixes?.some((prefix) => root.startsWith(prefix) || prefix.startsWith(root))) return;
-  checked.set(name, true);
-  core.warn(
-    `the table ${name} is under the prefix of a cache, so eviction can delete its records and break its indexes; ` +
+  if (!(await request.running).some((prefix) => root.startsWith(prefix) || prefix.startsWith(root))) return;
+  throw new DistributedError(
+    'unsupported',
+    `the table ${name} is under the prefix of a cache, where eviction would delete its records; ` +
       'give it another name, or see "distributed cache list" and remove that cache',
   );
 }

@@ -13,9 +13,12 @@ import { Duplicates, type Scratch } from './load-duplicates.js';
 import { type IfExists, isWriting, planLoad, type Read, type RecordWrite, type Step } from './load-plan.js';
 import { definitionOf, noTable } from './open.js';
 import { inTransaction } from './run.js';
+import { writeEntry } from './write.js';
 
 export interface LoadOptions {
   readonly ifExists: IfExists;
+  /** Whether a replaced record keeps its TTL, unless its write has a deadline. */
+  readonly keepsTtls?: boolean | undefined;
   /** Makes this a dry run, on a table with these indexes. */
   readonly dryRunWith?: readonly Index[] | undefined;
   /** Creates a map for what grows with the input. By default, that is in memory. */
@@ -121,14 +124,15 @@ export class Load {
 
   async #planAtomic(writes: readonly RecordWrite[]): Promise<AtomicPlan | undefined> {
     const { name } = this.#table;
-    const access = new Access(this.#engine, this.#engine, this.#table);
+    const access = new Access(this.#engine, this.#engine, this.#table, () => ({ timeoutMs: this.#engine.timeoutMs }));
     const catalog = (this.#expectsNew && access.guess) || (await access.catalog());
     if (!catalog) return undefined;
+    if (writes.some(({ text }) => text !== undefined)) await access.checkDurable(catalog);
     const args = ['ATOMIC', 'IFREV', catalogKey(name), `${catalog.revision}`];
     const steps = await this.#plan(catalog.indexes, writes, async (keys) => {
       const found = this.#expectsNew ? [] : await access.read(keys);
       for (const [at, key] of keys.entries()) args.push('IFREV', key, `${found[at]?.revision ?? 0}`);
-      return found.map((stored) => stored?.text);
+      return found;
     });
     return { args, steps };
   }
@@ -138,6 +142,8 @@ export class Load {
     const plan = (this.#expectsNew && early) || (await this.#planAtomic(writes));
     if (!plan) return undefined;
     const { args, steps } = plan;
+    // ATOMIC cannot copy a deadline.
+    if (steps.some((step) => this.#keepsTtl(step))) return this.#inTransaction(writes);
     for (const [key, value, ttlMs] of effectsOf(this.#table.name, steps, this.#engine.now()))
       if (value === undefined) args.push('DEL', key);
       else if (ttlMs === undefined) args.push('SET', key, value);
@@ -150,22 +156,31 @@ export class Load {
     const operation = async (access: Access) => {
       const catalog = await access.catalog();
       if (!catalog) throw noTable(name);
-      const read: Read = async (keys) => (await access.read(keys)).map((stored) => stored?.text);
-      const steps = await this.#plan(catalog.indexes, writes, read);
-      for (const [key, value, ttlMs] of effectsOf(name, steps, this.#engine.now()))
+      const steps = await this.#plan(catalog.indexes, writes, (keys) => access.read(keys));
+      const keeping = new Set(steps.filter((step) => this.#keepsTtl(step)));
+      for (const [key, value, ttlMs] of effectsOf(name, steps, this.#engine.now(), keeping))
         access.write(
           key,
           value === undefined ? ['DEL', key] : ['SET', key, value, ...(ttlMs ? ['PX', `${ttlMs}`] : [])],
         );
+      for (const { write, written } of keeping) {
+        access.write(recordKey(name, write.id), ['SET', recordKey(name, write.id), write.text!, 'KEEPTTL']);
+        for (const entry of written) writeEntry(access, entry, write.id, ['KEEPTTL']);
+      }
       return steps;
     };
     return inTransaction(this.#engine, this.#table, operation, {});
   }
 
+  #keepsTtl({ outcome, hadTtl, write }: Step): boolean {
+    return outcome === 'replaced' && hadTtl === true && write.deadlineMs === undefined && !!this.#options.keepsTtls;
+  }
+
   async #pretend(writes: readonly RecordWrite[]): Promise<Step[]> {
     const steps = await this.#plan(this.#options.dryRunWith!, writes, async (keys) => {
       const found = await new Access(this.#engine, this.#engine, this.#table).read(keys);
-      return keys.map((key, at) => (this.#pretended.get(key) ?? found[at]?.text) || undefined);
+      const texts = keys.map((key, at) => this.#pretended.get(key) ?? found[at]?.text);
+      return texts.map((text) => (text ? { text, ttlMs: -1 } : undefined));
     });
     const withClaims = steps.map((step) => ({ ...step, written: step.written.filter(({ isClaim }) => isClaim) }));
     for (const [key, value] of effectsOf(this.#table.name, withClaims, 0)) this.#pretended.set(key, value ?? '');
@@ -193,11 +208,11 @@ function* batchesOf(writes: Iterable<RecordWrite>): Generator<RecordWrite[], und
   if (batch.size > 0) yield [...batch.values()];
 }
 
-/** Old entries are deleted first, because another record of the batch may take their keys. */
-function effectsOf(name: string, steps: readonly Step[], nowMs: number): Effect[] {
+/** Old entries are deleted first, because another record of the batch may take their keys. `except` only deletes. */
+function effectsOf(name: string, steps: readonly Step[], nowMs: number, except?: ReadonlySet<Step>): Effect[] {
   const writing = steps.filter(isWriting);
   const effects = writing.flatMap(({ removed }) => removed.map(({ key }): Effect => [key]));
-  for (const { write, written } of writing) {
+  for (const { write, written } of writing.filter((step) => !except?.has(step))) {
     const ttlMs = write.deadlineMs === undefined ? undefined : Math.max(1, Math.ceil(write.deadlineMs - nowMs));
     effects.push([recordKey(name, write.id), write.text, ttlMs]);
     for (const { key } of written) effects.push([key, write.id, ttlMs]);

@@ -1,7 +1,7 @@
 /** `distributed table`, and what `set`, `del`, `import` and `cache` do to a table. */
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { all, clean, dump, userOf } from '../../client/tables/support.js';
+import { all, clean, dump, Users, userOf } from '../../client/tables/support.js';
 import { program, runProgram } from '../../support/cluster.js';
 import { withUsers } from './support.js';
 
@@ -51,7 +51,9 @@ it('set and del keep the indexes, and leave other keys with # alone', async () =
   expect(await run('del app/users#r/u2 missing')).toMatchObject({ code: 1, stdout: '1\n' });
   expect((await run('del --prefix app/users#r/u1 --yes')).stdout).toBe('3\n');
   expect(await users.verify()).toEqual(clean(8));
-  expect((await run('del app/users#i/x')).stderr).toContain('bypasses the table');
+  for (const command of ['del app/users#catalog', 'set app/users#i/x u0', 'del --prefix app/users#i/ --yes'])
+    expect(await run(command)).toMatchObject({ code: 3, stderr: has('would break the table app/users; pass --raw') });
+  expect(await users.verify()).toEqual(clean(8));
   expect(await run('del --prefix app/ --yes')).toMatchObject({ stdout: '26\n', stderr: has('drops the table') });
   expect(await dump(db)).toEqual([]);
 });
@@ -83,12 +85,35 @@ it('undoing a raw deletion of one record removes its stale entries, and keeps it
   expect(await db.command('TTL', 'app/users#r/u0')).toBeGreaterThan(3_000);
 });
 
-it('cache add warns of a table, and so do its writers', async () => {
-  const { run } = await withUsers(1);
-  expect((await run('cache add app/users2 --yes')).stderr).not.toContain('table');
-  expect((await run('table delete app/users a')).stderr).toBe('');
-  expect((await run('cache add app/ --yes')).stderr).toContain('records of the table app/users');
-  expect((await run('table put app/users {"id":"a"}')).stderr.match(/prefix of a cache/g)).toHaveLength(1);
+it('cache add refuses a prefix with a table, however many keys come before it', async () => {
+  const { db, run } = await withUsers(1);
+  await db.command('EVAL', "for i = 1, 210000 do redis.call('set', 'app/k' .. i, 1) end", 0);
+  for (const scope of ['app/', 'app/users#r/', '--all'])
+    expect(await run(`cache add ${scope} --yes`)).toMatchObject({ code: 1, stderr: has('the table app/users') });
+  expect((await run('cache list --json')).stdout).not.toContain('prefix');
+});
+
+it('a table stores nothing in a cache, also if its client knew it before', async () => {
+  const { db, users, run } = await withUsers(1);
+  await db.command('FLUSHALL');
+  expect(await run('cache add --all')).toMatchObject({ code: 0 });
+  const inTransaction = () => db.transaction((tx) => tx.table(Users).insert(userOf(1)));
+  for (const write of [() => users.insert(userOf(1)), inTransaction, () => users.sync()])
+    await expect(write()).rejects.toThrow('under the prefix of a cache');
+  expect(await run('table put app/users {"id":"a","email":"a"} --definition tables.mjs')).toMatchObject({ code: 3 });
+  expect(await dump(db)).toEqual([]);
+  await run('cache remove --all');
+  expect(await users.insert(userOf(1))).toEqual(userOf(1));
+});
+
+it('set fails if its user may not keep the indexes, unless it has --raw', async () => {
+  const { db, users, run } = await withUsers(2);
+  const env = { DISTRIBUTED_USER: 'writer', DISTRIBUTED_PASSWORD: 'an example password' };
+  await db.command('ACL', 'SETUSER', 'writer', 'on', `>${env.DISTRIBUTED_PASSWORD}`, '~*', '+@all', '-multi');
+  const set = 'set app/users#r/u0 {"id":"u0","email":"1@example.com"}';
+  expect(await run(set, '', env)).toMatchObject({ code: 3, stderr: has('--raw') });
+  expect(await users.verify()).toEqual(clean(2));
+  expect(await run(`${set} --raw`, '', env)).toMatchObject({ code: 0 });
 });
 
 it('a user who may only write needs --raw to import the keys of a table', { tags: 'slow' }, async () => {
@@ -103,7 +128,7 @@ it('a user who may only write needs --raw to import the keys of a table', { tags
   expect(await db.command('DBSIZE')).toBe(0);
   expect(await run('import - --raw', file, env)).toMatchObject({ code: 0, stderr: '' });
   expect(await users.verify()).toEqual(clean(3));
-  expect(await run('del app/users#r/u0', '', env)).toMatchObject({ code: 0, stderr: has('bypasses') });
+  expect(await run('del app/users#r/u0', '', env)).toMatchObject({ code: 3, stderr: has('--raw') });
 });
 
 it('an import names --raw if its user may not run transactions', { tags: 'slow' }, async () => {
