@@ -77,7 +77,7 @@ async function independent(ids: readonly number[], load: Load, perMs: number, se
   return mean(latencies);
 }
 
-/** With clients on all nodes, one run varies by a twentieth with the phases in which the nodes' cycles happen to start. */
+/** With clients on all nodes, a run varies by a twentieth with the phases in which the nodes' cycles start. */
 async function meanOverSeeds(ids: readonly number[], run: (seed: string) => Promise<number>): Promise<number> {
   const results = [await run('latency')];
   for (let n = 2; ids.length === 3 && n <= 8; n++) results.push(await run(`latency ${n}`));

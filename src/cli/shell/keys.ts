@@ -5,10 +5,10 @@
 
 import { type Address, parseAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
-import { fullPage } from '../../client/core/range.js';
 import { prefixEnd } from '../../client/db/keys.js';
 import type { Word } from '../../client/line-codec.js';
 import { encodeLine } from '../../client/line-codec.js';
+import { fullPage } from '../../client/range.js';
 import { decodeString } from '../../client/strings.js';
 import { quoted } from '../display/words.js';
 import { type Completions, commonPrefix } from './completion.js';

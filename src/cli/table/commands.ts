@@ -13,7 +13,7 @@ type Action = (engine: Engine, flags: TableFlags, ...args: string[]) => Promise<
 const help = `
 Examples:
   distributed table verify app/users --repair
-  distributed table export app/users --spreadsheet > users.csv
+  distributed table export app/users --csv > users.csv
   distributed table import app/users users.csv --definition ./tables.js --as-stored
 
 Exit codes: 0 done; 1 a record is missing, refused or damaged; 2 wrong usage; 3 error.`;
@@ -47,6 +47,11 @@ export function addTable(program: Command, finish: (code: number) => void): void
   };
   const json = () => option('--json', 'print JSON');
   const definition = () => option('--definition <module>', 'run this module, and use the schema of its table');
+  const rounded = () =>
+    withChoices(option('--rounded <action>', 'for a decimal with too many digits, or a cell such as 2E+11'), [
+      'allow',
+      'refuse',
+    ]).default('refuse');
   add('list [prefix]', 'list', 'Prints the names of the tables, as it finds them.')
     .option('--quick', 'stop after a short search')
     .addOption(json());
@@ -55,34 +60,32 @@ export function addTable(program: Command, finish: (code: number) => void): void
     '--by <index>',
     'instead of an id, take the text of a unique index, or a JSON object with its fields',
   );
-  add('put <name> [json]', 'put', 'Adds or replaces a record.').addOption(definition());
+  add('put <name> [json]', 'put', 'Adds or replaces a record.').addOption(definition()).addOption(rounded());
   add('delete <name> <id>', 'remove', 'Deletes a record.');
   add('verify <name>', 'verify', 'Compares the indexes with the records.')
     .option('--repair', 'correct the index entries')
     .option('--definition <module>', 'also check the schema of this module; with --repair, first build its indexes')
     .addOption(json());
   add('export <name>', 'exportRecords', 'Prints all records, as JSON Lines or CSV.')
-    .option('--csv', 'write CSV, with types in the headings, and formulas escaped')
-    .addOption(
-      option('--spreadsheet', 'like --csv, and protect long numbers from rounding')
-        .implies({ csv: true })
-        .conflicts('plain'),
-    )
-    .addOption(option('--plain', 'write CSV for a database: no types, and no escapes').implies({ csv: true }));
+    .option('--csv, --spreadsheet', 'write CSV with types, which a spreadsheet neither runs nor changes')
+    .option('--plain', 'write CSV for a database or a program: no types, no escapes, and no TTLs');
   add('import <name> <file>', 'importRecords', 'Adds records from JSON Lines or CSV; - is standard input.')
     .addOption(definition())
     .option('--as-stored', 'for an export: take only the indexes from --definition, and convert nothing')
     .option('--null <text>', 'read this unquoted CSV cell as null, such as NULL')
+    .option('--no-null', 'read NULL, \\N and NA as text')
+    .option('--quotes', 'let quotes join lines that look like separate rows')
     .option('--no-quotes', 'read every quote in CSV as text')
-    .addOption(
-      withChoices(option('--rounded <action>', 'if a cell such as 2E+11 replaces a number that rounds to it'), [
-        'allow',
-        'refuse',
-      ]),
-    )
+    .option('--escapes', 'read the text format of PostgreSQL, with its backslash escapes')
+    .option('--no-escapes', 'read every backslash in CSV as text')
+    .option('--no-totals', 'import the last row even if it looks like totals')
+    .addOption(rounded())
+    .addOption(withChoices(option('--repeated <row>', 'which of several rows with one id counts'), ['first', 'last']))
     .option('--types <list>', 'types of CSV columns, such as age:number,vip:boolean,tags:json')
     .addOption(option('--encoding <name>', 'of a file that is not Unicode, such as windows-1252', knownEncoding))
-    .addOption(option('--replace', 'replace all fields of each record that exists').conflicts('ifAbsent'))
+    .addOption(
+      option('--replace', 'replace all fields of each record that exists, and keep its TTL').conflicts('ifAbsent'),
+    )
     .option('--if-absent', 'leave each record that exists as it is')
     .option('--dry-run', 'write nothing; print the counts and the refused records')
     .addOption(json());

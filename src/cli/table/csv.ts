@@ -1,40 +1,41 @@
 /** Reads CSV as databases and spreadsheets write it. The header shows the separator, and where the records begin. */
-import { CsvError, type Options, Parser } from 'csv-parse';
+import { CsvError, type InfoField, type Options, Parser } from 'csv-parse';
 import type { Fields } from '../../client/tables/layout.js';
 import { shellWord } from '../../client/tables/problems.js';
 import { setChild } from '../../client/tables/schema/differences.js';
 import { CliError, printNotice } from '../../terminal/report.js';
 import { BadObject } from '../../transfer/json-objects.js';
 import { nameOf } from '../../transfer/streams.js';
-import { type Column, columnIn, valueIn } from './columns.js';
+import { type Column, columnIn, nullWords, valueIn } from './columns.js';
+import type { TableFlags } from './flags.js';
 import type { Notices } from './notices.js';
 import { looksRounded, Totals } from './spreadsheets.js';
 
 export interface Row {
   readonly line: number;
   readonly fields: Fields;
-  /** The cells that a spreadsheet may have rounded. */
-  readonly rounded?: readonly (readonly [name: string, cell: string])[] | undefined;
 }
 
-export interface CsvTarget {
+/** The flags that say what an ambiguous cell or row means. Without its flag, such a line is refused. */
+type Choices = Pick<TableFlags, 'null' | 'quotes' | 'escapes' | 'rounded' | 'totals'>;
+
+export interface CsvTarget extends Choices {
   readonly notices: Notices;
-  /** The unquoted cell that means null. */
-  readonly null?: string | undefined;
-  /** False if a quote never encloses a cell. */
-  readonly quotes?: boolean | undefined;
   /** The known field that a name means, if there is one. */
   fieldOf(name: string): string | undefined;
   columnsFor(headings: readonly string[]): readonly Column[];
 }
 
-/** A cell is null if it is empty and has no quotes. */
+interface Cell {
+  readonly text: string;
+  readonly isQuoted: boolean;
+  /** Whether it begins with a quote that does not enclose it, so that its end is uncertain. */
+  readonly hasStrayQuote: boolean;
+}
+
 interface Cells {
   readonly line: number;
-  readonly cells: readonly (string | null)[];
-  readonly raw: string;
-  /** The cells as written, with one `"` for a quoted part at their start. Empty if the row has no quote. */
-  readonly outlines: readonly string[];
+  readonly cells: readonly Cell[];
 }
 
 /** A record of 256 KiB can need six bytes for each character. */
@@ -47,47 +48,41 @@ export const badLine = (path: string, line: number, problem: string): CliError =
   new CliError(`${nameOf(path)}, line ${line}: ${problem}`);
 
 export const lineBreaksIn = (text: string): number => text.match(/\r\n?|\n/g)?.length ?? 0;
-const hasText = (cell: string | null): boolean => cell !== null && cell.trim() !== '';
+const hasText = (cell: Cell | undefined): boolean => cell !== undefined && cell.text.trim() !== '';
 const widthOf = ({ cells }: Cells): number => cells.filter(hasText).length;
-
-/** The parser does not tell which cells had quotes. */
-function outliner({ delimiter, trim, quote }: Options): (raw: string) => string[] {
-  const separator = `\\u{${`${delimiter}`.codePointAt(0)!.toString(16)}}`;
-  const space = trim ? `[^\\S${separator}]*` : '';
-  const quoted = new RegExp(`(?<=^|${separator})${space}(?:"[^"]*")+${space}`, 'gu');
-  return (raw) =>
-    quote && raw.includes('"')
-      ? raw
-          .replace(quoted, '"')
-          .replace(/[\r\n]+$/, '')
-          .split(`${delimiter}`)
-      : [];
-}
+const enclosedBytesOf = (text: string): number => Buffer.byteLength(text.replaceAll('"', '""')) + 2;
 
 /** Yields the rows that are not empty, in pieces. */
 async function* cellsOf(path: string, chunks: AsyncIterable<Buffer> | Buffer[], options: Options) {
   const rows: Cells[] = [];
+  let cells: Cell[] = [];
   let line = 1;
   let rowBytes = 0;
-  const outlinesOf = outliner(options);
+  let cellStart = 0;
+  const cast = (text: string, { quoting, bytes }: InfoField): string => {
+    // The parser reads `"a" b` as it does `"""a"" b"`. Only the length in the file tells them apart.
+    const hasStrayQuote = quoting ? text[0] === '"' && bytes - cellStart < enclosedBytesOf(text) : /^\s+"/.test(text);
+    cells.push({ text, isQuoted: quoting, hasStrayQuote: hasStrayQuote && options.quote !== false });
+    cellStart = bytes + 1;
+    return text;
+  };
+  // A stream would discard its buffered rows at an error, whose line they decide.
+  const takeRow = (_: unknown, { bytes }: { readonly bytes: number }): null => {
+    if (cells.some(hasText)) rows.push({ line, cells });
+    line += cells.reduce((sum, { text, isQuoted }) => sum + (isQuoted ? lineBreaksIn(text) : 0), 1);
+    cells = [];
+    rowBytes = 0;
+    cellStart = bytes;
+    return null;
+  };
   const parser = new Parser({
     ...options,
     record_delimiter: ['\r\n', '\n', '\r'],
     relax_column_count: true,
     relax_quotes: true,
-    raw: true,
-  });
-  // A stream discards its buffered rows at an error, whose line they decide. The parser's own hooks double its time.
-  parser.on('error', () => {}).push = (parsed: { record: string[]; raw: string } | null) => {
-    if (!parsed) return false;
-    const { record, raw } = parsed;
-    const outlines = outlinesOf(raw);
-    const cells = record.map((cell, at) => (cell !== '' || outlines[at]?.includes('"') ? cell : null));
-    if (cells.some(hasText)) rows.push({ line, cells, raw, outlines });
-    line += outlines.length > 0 ? 1 + lineBreaksIn(record.join()) : 1;
-    rowBytes = 0;
-    return true;
-  };
+    cast,
+    on_record: takeRow,
+  }).on('error', () => {});
   const parse = async (chunk?: Buffer): Promise<Cells[]> => {
     rowBytes += chunk?.length ?? 0;
     if (rowBytes > maxRowBytes)
@@ -108,6 +103,9 @@ async function* cellsOf(path: string, chunks: AsyncIterable<Buffer> | Buffer[], 
   yield await parse();
 }
 
+/** The text format of PostgreSQL has escapes, and no quotes. */
+const quoteOf = ({ quotes, escapes }: Choices): boolean => quotes ?? !escapes;
+
 /** The header is the first row that is wider than all above it, and names a field. Without one, any name will do. */
 async function headerIn(path: string, head: string, target: CsvTarget) {
   const candidates = [];
@@ -116,12 +114,12 @@ async function headerIn(path: string, head: string, target: CsvTarget) {
     let widthAbove = 0;
     for await (const rows of cellsOf(path, [lines], {
       delimiter,
-      quote: target.quotes ?? true,
+      quote: quoteOf(target),
       skip_records_with_error: true,
     }))
       for (const row of rows) {
         const width = widthOf(row);
-        const names = row.cells.map((cell) => cell?.trim() ?? '');
+        const names = row.cells.map(({ text }) => text.trim());
         const namesField = names.some((name) => target.fieldOf(columnIn(name)?.name ?? name));
         if (width > widthAbove)
           candidates.push({ ...row, delimiter, width, rank: (namesField ? 0 : 2) + Number(width === 1) });
@@ -137,19 +135,19 @@ export async function* csvRows(path: string, bytes: AsyncIterable<Buffer>, head:
   const { delimiter } = header;
   if (header.line > 1)
     printNotice(`${nameOf(path)}: the header is in line ${header.line}; ignoring the lines above it`);
-  const trim = header.cells.length > 1 && header.cells.slice(1).every((cell) => cell?.startsWith(' '));
+  const trim = header.cells.length > 1 && header.cells.slice(1).every(({ text }) => text.startsWith(' '));
   const totals = new Totals();
   let lastLine = 0;
   let readRow: ((row: Cells) => Row) | undefined;
-  for await (const piece of cellsOf(path, bytes, { delimiter, trim, quote: target.quotes ?? true })) {
+  for await (const piece of cellsOf(path, bytes, { delimiter, trim, quote: quoteOf(target) })) {
     const rows: Row[] = [];
     for (const row of piece)
       try {
         if (row.line < header.line) continue;
-        if (row.outlines.length > 0) checkQuotes(row, delimiter, target.notices);
+        checkQuotes(row, delimiter, target);
         if (readRow) {
           rows.push(readRow(row));
-          totals.add(row.cells);
+          totals.add(row.cells.map(({ text }) => text));
           lastLine = row.line;
         } else readRow = rowReader(row, delimiter, target);
       } catch (error) {
@@ -157,56 +155,80 @@ export async function* csvRows(path: string, bytes: AsyncIterable<Buffer>, head:
       }
     yield rows;
   }
-  if (totals.areInLastRow)
-    printNotice(`${nameOf(path)}: line ${lastLine} looks like a row of totals; remove it unless it is a record`);
+  if (target.totals !== false && totals.areInLastRow)
+    throw badLine(path, lastLine, 'this looks like a row of totals; remove it, or pass --no-totals if it is a record');
 }
 
 /** A quote within a cell is text. One at its start may enclose it, so that must be unambiguous. */
-function checkQuotes({ line, cells, raw, outlines }: Cells, delimiter: string, notices: Notices): void {
-  if (outlines.some((outline, at) => outline !== '"' && /^\s*"/.test(outline) && /^\s*"/.test(cells[at] ?? '')))
-    throw new BadObject(badQuote);
-  const lines = raw.match(/[^\r\n]+/g)!;
-  if (lines.length > 1 && cells.length > 1 && lines.every((text) => text.split(delimiter).length === cells.length))
-    notices.add('quotes join lines that look like separate rows', line, () => `; ${quoteAdvice}`);
+function checkQuotes({ cells }: Cells, delimiter: string, { quotes }: Choices): void {
+  if (cells.some(({ hasStrayQuote }) => hasStrayQuote)) throw new BadObject(badQuote);
+  if (quotes || cells.length === 1 || !cells.some(({ text, isQuoted }) => isQuoted && /[\r\n]/.test(text))) return;
+  const lines = cells
+    .map(({ text }) => text)
+    .join(delimiter)
+    .match(/[^\r\n]+/g)!;
+  if (lines.length > 1 && lines.every((text) => text.split(delimiter).length === cells.length))
+    throw new BadObject(
+      'quotes join lines that look like separate rows; pass --no-quotes if they are, or else --quotes',
+    );
+}
+
+const escapedCharacters: Readonly<Record<string, string>> = {
+  '\\': '\\',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+};
+
+function textOf({ name }: Column, cell: Cell, delimiter: string, { escapes, null: nullWord }: Choices): string {
+  const { text } = cell;
+  if (escapes === false || !text.includes('\\')) return text;
+  const isEscaped = !text.replace(/\\[\\bfnrtv]/g, '').includes('\\');
+  if (escapes && isEscaped) return text.replace(/\\(.)/g, (_, letter: string) => escapedCharacters[letter]!);
+  const where = `the column ${JSON.stringify(name)} has a backslash`;
+  if (escapes) throw new BadObject(`${where} that is no escape of PostgreSQL; double it, or leave out --escapes`);
+  if (!isEscaped || cell.isQuoted || (nullWord !== '\\N' && delimiter !== '\t')) return text;
+  throw new BadObject(`${where}; pass --escapes for the text format of PostgreSQL, or --no-escapes to keep it`);
+}
+
+function readCell(column: Column, cell: Cell, delimiter: string, choices: Choices): unknown {
+  const { text, isQuoted } = cell;
+  const nullWord = choices.null ?? (choices.escapes ? '\\N' : undefined);
+  if (!isQuoted && text === nullWord) return null;
+  const refuse = (what: string) => new BadObject(`the column ${JSON.stringify(column.name)} has ${what}`);
+  if (!isQuoted && nullWord === undefined && nullWords.includes(text))
+    throw refuse(`${text}; pass --null ${shellWord(text)} to read it as null, or --no-null if it is text`);
+  const allowsRounding = choices.rounded === 'allow';
+  if (!allowsRounding && looksRounded(text))
+    throw refuse(`${text}, which a spreadsheet may have rounded; write all digits, or pass --rounded allow`);
+  const isMissing = text === '' && !isQuoted && !choices.escapes;
+  return valueIn(column, isMissing ? null : textOf(column, cell, delimiter, choices), delimiter, allowsRounding);
 }
 
 function rowReader(header: Cells, delimiter: string, target: CsvTarget): (row: Cells) => Row {
   const positions = header.cells.flatMap((cell, at) => (hasText(cell) ? [at] : []));
-  const headings = positions.map((at) => header.cells[at]!.trim());
+  const headings = positions.map((at) => header.cells[at]!.text.trim());
   const columns = target.columnsFor(headings);
   const width = positions.at(-1)! + 1;
-  return ({ line, cells, outlines }) => {
+  return ({ line, cells }) => {
     if (cells.length < width)
       throw new BadObject(`this row has ${cells.length} of the header's ${width} columns; complete it, or remove it`);
-    const stray = cells.findIndex((cell, at) => at > 0 && !hasText(header.cells[at] ?? null) && hasText(cell));
+    const stray = cells.findIndex((cell, at) => at > 0 && !hasText(header.cells[at]) && hasText(cell));
     if (stray >= 0)
       throw new BadObject(`column ${stray + 1} has no heading; add one, or put quotes around a cell with a separator`);
-    if (positions.length > 1 && positions.every((at, n) => cells[at]?.trim() === headings[n]))
+    if (positions.length > 1 && positions.every((at, n) => cells[at]!.text.trim() === headings[n]))
       throw new BadObject('this row repeats the header; remove it');
     // pandas and R write the numbers of the rows there.
     if (positions[0] !== 0 && hasText(cells[0]!))
       target.notices.add('ignoring the unnamed first column', line, () => '; give it a heading to import it');
     const fields: Fields = {};
-    const rounded: [string, string][] = [];
-    for (let n = 0; n < columns.length; n++) {
-      const column = columns[n]!;
-      const cell = cells[positions[n]!] ?? null;
-      const bare = outlines[positions[n]!] === '"' ? undefined : (cell ?? '');
-      const notice = (what: string, advice: string) =>
-        target.notices.add(`the column ${JSON.stringify(column.name)} has ${what}`, line, () => advice);
-      const isNull = bare !== undefined && bare === target.null;
-      if (!isNull && (bare === 'NULL' || bare === '\\N' || bare === 'NA'))
-        notice(`the text ${bare}`, `; to read it as null, pass --null ${shellWord(bare)}`);
-      if (cell && looksRounded(cell)) {
-        notice(
-          'a number that a spreadsheet may have rounded',
-          `: ${cell}; export with --spreadsheet, or write all digits`,
-        );
-        rounded.push([column.name, cell]);
-      }
-      const value = isNull ? null : valueIn(column, cell, delimiter);
+    for (const [n, column] of columns.entries()) {
+      const value = readCell(column, cells[positions[n]!]!, delimiter, target);
       if (value !== undefined) setChild(fields, column.name, value);
     }
-    return { line, fields, rounded: rounded.length > 0 ? rounded : undefined };
+    return { line, fields };
   };
 }

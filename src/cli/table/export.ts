@@ -1,45 +1,63 @@
 /** Runs `distributed table export`. It spools one snapshot first, so a slow reader costs the node nothing. */
 import type { Engine } from '../../client/core/engine.js';
-import type { Transaction } from '../../client/db/transaction.js';
-import type { Fields } from '../../client/tables/layout.js';
+import { prefixRange } from '../../client/db/keys.js';
+import { type Transaction, targetOf } from '../../client/db/transaction.js';
+import type { Word } from '../../client/line-codec.js';
+import { rangePages } from '../../client/range.js';
+import { type Fields, objectIn, recordKey } from '../../client/tables/layout.js';
 import { definitionOf, storedIndexes } from '../../client/tables/open.js';
+import { damaged } from '../../client/tables/problems.js';
 import { transact } from '../../client/transactions/transact.js';
-import { CliError, printable, printNotice } from '../../terminal/report.js';
+import { CliError, printable } from '../../terminal/report.js';
 import { Backlog } from '../../transfer/scratch.js';
 import { pluralize, withProgress } from '../../transfer/streams.js';
 import { print } from '../verbs/output.js';
-import { cellOf, columnsOf, headingOf } from './columns.js';
+import { type Column, cellOf, columnsOf, contentOf, hasInnerFormula, headingOf } from './columns.js';
 import type { TableFlags } from './flags.js';
 
 const maxSnapshots = 5;
+/** Excel cuts a longer cell, and LibreOffice one of twice that length. */
+const maxCellLength = 32_767;
+
+/** An export adds this field to a record that has a TTL, and an import takes it away. */
+export const expiresField = '#expires';
+
+type RecordPage = {
+  readonly entries: readonly (readonly [key: Buffer, value: Buffer | null, revision: number, ttlMs: number])[];
+  readonly next: Buffer | null;
+};
 
 export const jsonLine = (value: unknown): string => `${printable(JSON.stringify(value))}\n`;
 
-export async function exportRecords(
-  engine: Engine,
-  { csv, plain, spreadsheet }: TableFlags,
-  name: string,
-): Promise<number> {
+export async function exportRecords(engine: Engine, { plain, spreadsheet }: TableFlags, name: string): Promise<number> {
   await storedIndexes(engine, name);
-  const records = await snapshotOf(engine, name);
-  const style = plain ? 'plain' : spreadsheet ? 'spreadsheet' : 'typed';
-  const columns = csv ? columnsOf(records.pieces(), style) : [];
-  const long = columns.flatMap(({ name, hasLongNumber }) => (hasLongNumber ? JSON.stringify(name) : []));
-  if (style === 'typed' && long.length > 0)
-    printNotice(
-      printable(
-        `a spreadsheet would round the numbers in ${long.join(', ')}; to open the file in one, pass --spreadsheet`,
-      ),
-    );
-  const csvLine = (record: Fields) => `${columns.map((column) => cellOf(column, record, style))}\r\n`;
+  const records = await snapshotOf(engine, name, !plain);
+  const csv = plain || spreadsheet;
+  const columns = csv ? columnsOf(records.pieces(), plain) : [];
+  if (csv && !plain) checkForSpreadsheet(columns, records);
+  const csvLine = (record: Fields) => `${columns.map((column) => cellOf(column, record, plain))}\r\n`;
   // The byte order mark tells a spreadsheet that the file is UTF-8.
-  if (csv) await print(`${plain ? '' : '\ufeff'}${columns.map((column) => headingOf(column, style))}\r\n`);
+  if (csv) await print(`${plain ? '' : '\ufeff'}${columns.map((column) => headingOf(column, plain))}\r\n`);
   for (const piece of records.pieces()) if (!(await print(piece.map(csv ? csvLine : jsonLine).join('')))) break;
   return 0;
 }
 
+/** Refuses what no escape can protect. */
+function checkForSpreadsheet(columns: readonly Column[], records: Iterable<Fields>): void {
+  const refuse = (problem: string) => new CliError(printable(`${problem}; export without --csv, or with --plain`));
+  const formula = columns.find(({ name }) => hasInnerFormula(name.replace(/[\t\r]/g, ';')));
+  if (formula) throw refuse(`a spreadsheet could run a part of the field name ${JSON.stringify(formula.name)}`);
+  for (const record of records) {
+    // An escape has at most six characters.
+    if (JSON.stringify(record).length < maxCellLength / 6) continue;
+    const long = columns.find((column) => (contentOf(column, record)?.length ?? 0) > maxCellLength);
+    const where = `the field ${JSON.stringify(long?.name)} of the record ${JSON.stringify(record.id)}`;
+    if (long) throw refuse(`a spreadsheet would cut ${where}, which has over 32,767 characters`);
+  }
+}
+
 /** After the loss of its node, the transaction begins again. The timeout applies to each pause in its progress. */
-async function snapshotOf(engine: Engine, name: string): Promise<Backlog<Fields>> {
+async function snapshotOf(engine: Engine, name: string, hasTtls: boolean): Promise<Backlog<Fields>> {
   let records = new Backlog<Fields>();
   let snapshots = 0;
   const stalled = new AbortController();
@@ -50,8 +68,19 @@ async function snapshotOf(engine: Engine, name: string): Promise<Backlog<Fields>
         `the nodes have lost the snapshot ${maxSnapshots} times; export when the cluster is less busy`,
       );
     records = new Backlog();
-    for await (const record of tx.table(definitionOf(name)).list('id')) {
-      records.add(record);
+    const begunAtMs = Date.now();
+    const readPage = (args: Word[]) => targetOf(tx).read(args) as Promise<RecordPage>;
+    for await (const { entries } of rangePages(readPage, { ...prefixRange(recordKey(name)), flags: ['REVISIONS'] })) {
+      for (const [key, value, , ttlMs] of entries) {
+        const record = objectIn(value?.toString());
+        if (!record) throw damaged(definitionOf(name), `${key}`, false);
+        if (hasTtls && Object.hasOwn(record, expiresField))
+          throw new CliError(
+            printable(`an import would take the field ${expiresField} of ${key} for a TTL; rename it`),
+          );
+        if (hasTtls && ttlMs >= 0) record[expiresField] = new Date(begunAtMs + ttlMs).toJSON();
+        records.add(record);
+      }
       timer.refresh();
     }
   };

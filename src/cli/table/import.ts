@@ -24,7 +24,7 @@ import { type Column, columnIn, columnsOf, declaredColumns, typedHeadingOf } fro
 import { maxRowBytes } from './csv.js';
 import { jsonLine } from './export.js';
 import type { TableFlags } from './flags.js';
-import { jsonRow, rowsOf } from './rows.js';
+import { jsonFields, rowsOf } from './rows.js';
 import { usesSchema, Validation } from './validation.js';
 
 const sampleRecords = 100;
@@ -45,10 +45,10 @@ export async function put(engine: Engine, flags: TableFlags, name: string, json?
     throw new CliError(`put needs a JSON object, with double quotes around names and text: '{"id":"1"}'`, 2);
   if (!fields) throw new CliError('put needs a JSON object: as an argument, or from a pipe or file', 2);
   const definition = await definitionFor(engine, flags, name);
-  const validate = async () => replacementFrom(definition, jsonRow(fields, source, 1).fields);
+  const validate = async () => replacementFrom(definition, jsonFields(fields, source, flags));
   const record = await validate().catch(({ message }: Error) => printNotice(printable(message)));
   if (!record) return 1;
-  const load = await beginLoad(engine, { ...flags, replace: true }, definition);
+  const load = await beginLoad(engine, { ...flags, replace: true }, definition, false);
   await load.write([{ id: record.id, text: record.text }]);
   await load.finish();
   if (load.counts.refused === 0) await print(jsonLine(record.fields));
@@ -59,21 +59,21 @@ export async function put(engine: Engine, flags: TableFlags, name: string, json?
 export async function importRecords(engine: Engine, flags: TableFlags, name: string, path: string): Promise<number> {
   const definition = await definitionFor(engine, flags, name);
   const validation = new Validation(engine, flags, definition, path);
-  const { writes, notices } = validation;
-  const target = { ...(await csvTargetOf(engine, flags, definition)), notices, null: flags.null, quotes: flags.quotes };
+  const { notices } = validation;
+  const target = { ...flags, ...(await csvTargetOf(engine, flags, definition)), notices };
   const validateAll = async (): Promise<void> => {
     for await (const piece of rowsOf(path, flags.encoding, target)) await validation.add(piece);
   };
   // The notices can also explain a bad line.
-  await withProgress(() => `validating: ${pluralize(writes.length, 'record')}`, validateAll).finally(() =>
+  await withProgress(() => `validating: ${pluralize(validation.count, 'record')}`, validateAll).finally(() =>
     notices.print(),
   );
-  const load = await beginLoad(engine, flags, definition);
+  const load = await beginLoad(engine, flags, definition, true);
   const summary = () => describeLoad(name, load, flags.dryRun).trimEnd();
   const leftovers = () => `(${summary()} before that; the table is whole, and the import can be repeated)`;
   let isInterrupted = false;
   function* untilInterrupted() {
-    for (const write of writes) {
+    for (const write of validation.writes()) {
       if (isInterrupted) return;
       yield write;
     }
@@ -89,7 +89,7 @@ export async function importRecords(engine: Engine, flags: TableFlags, name: str
     await writing;
   };
   await interruptible(
-    () => withProgress(() => `${summary()} of ${pluralize(writes.length, 'record')}`, writeAll),
+    () => withProgress(() => `${summary()} of ${pluralize(validation.count, 'record')}`, writeAll),
     () => `interrupted ${leftovers()}`,
     settle,
   ).catch(({ message }: Error) => Promise.reject(new CliError(`${message} ${leftovers()}`)));
@@ -105,7 +105,7 @@ async function csvTargetOf(engine: Engine, flags: TableFlags, definition: OpenDe
     limit: sampleRecords,
   }))
     sample.push(objectIn(value) ?? {});
-  const stored = columnsOf([sample], 'plain');
+  const stored = columnsOf([sample], true);
   const declared = declaredColumns(definition);
   const given = flags.types?.split(',').map((text) => columnIn(text.trim()) ?? badType(text)) ?? [];
   const indexed = [...definition.shapes.values()].flatMap(({ fields }) => fields);
@@ -166,7 +166,7 @@ export async function definitionFor(
   return asStored ? { ...definitionOf(name), shapes: found.shapes! } : (found as OpenDefinition);
 }
 
-async function beginLoad(engine: Engine, flags: TableFlags, definition: OpenDefinition): Promise<Load> {
+async function beginLoad(engine: Engine, flags: TableFlags, definition: OpenDefinition, keepsTtls: boolean) {
   const { name, shapes } = definition;
   const isNew = flags.definition !== undefined && !(await storedCatalog(engine, name));
   if (isNew && !flags.dryRun) await new DbTable(engine, definition).sync();
@@ -177,11 +177,12 @@ async function beginLoad(engine: Engine, flags: TableFlags, definition: OpenDefi
   const ifNotReplaced = flags.ifAbsent ? 'keep' : 'refuse';
   return new Load(engine, name, {
     ifExists: flags.replace ? 'replace' : ifNotReplaced,
+    keepsTtls,
     dryRunWith: flags.dryRun && indexes,
     newScratch,
     onOutcome({ write, reason }) {
       if (!reason) return;
-      const remedy = 'isRepeated' in write ? '; the file repeats this id' : '; pass --replace or --if-absent';
+      const remedy = '; pass --replace or --if-absent';
       printNotice(describeRefusal(name, write.id, reason === existsReason ? reason + remedy : reason));
     },
   });

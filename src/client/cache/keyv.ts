@@ -4,11 +4,11 @@
  */
 
 import { EventEmitter } from 'node:events';
-import { rangePages } from '../core/range.js';
 import { argumentError, maxTtlMs } from '../db/arguments.js';
 import type { Db } from '../db/db.js';
 import { prefixRange } from '../db/keys.js';
 import type { Word } from '../line-codec.js';
+import { rangePages } from '../range.js';
 import type { Cache, CacheOptions, CacheStats } from './cache.js';
 
 interface Page {

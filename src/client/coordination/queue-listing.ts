@@ -6,10 +6,10 @@
  */
 
 import type { CallOptions, Core } from '../core/core.js';
-import { rangePages } from '../core/range.js';
 import { type RangePage, rangePageOf } from '../core/reply-decoders.js';
 import { prefixEnd } from '../db/keys.js';
 import type { Word } from '../line-codec.js';
+import { rangePages } from '../range.js';
 import { sortedPrefix, stampOf } from './keys.js';
 import type { Ticket } from './ticket.js';
 

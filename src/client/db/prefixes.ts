@@ -3,9 +3,9 @@
 import { isLockKey } from '../coordination/keys.js';
 import type { CallOptions } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
-import { rangePages } from '../core/range.js';
 import { keyPageOf } from '../core/reply-decoders.js';
 import type { Word } from '../line-codec.js';
+import { rangePages } from '../range.js';
 import { prefixRange, type Target } from './keys.js';
 
 type KeyTest = (key: Buffer) => boolean;

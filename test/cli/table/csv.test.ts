@@ -63,6 +63,7 @@ it.each<[RegExp, string | Buffer]>([
   [/line 2: a quote.*--no-quotes/, 'id\ta\n1\t"Weird Al" Yankovic'],
   [/line 2: a quote/, 'id,a\n1,"x\n2,"y"'],
   [/line 2: a quote/, 'id,a\n1, "x"'],
+  [/line 2: a quote/, 'id,a\r\n"""a" b,x'],
   [/line 2: .*to_jsonb/, 'id,a:json\n1,{red}'],
   [/is a workbook/, 'PK\x03\x04'],
 ])('refuses a file with %s', (message, content) => expect(read(content)).rejects.toThrow(message));
@@ -80,16 +81,24 @@ it('reads a file that is split anywhere', async () => {
   }
 });
 
-it.each(['typed', 'spreadsheet'] as const)('reads what an export writes in the %s style', (style) => {
-  const text = fc.string({ unit: fc.constantFrom(...'=\'" ,;|\t\r\n07.ea:{', '123456789012'), maxLength: 4 });
+it('reads what an export writes', () => {
+  const text = fc.string({
+    unit: fc.constantFrom(...'=\'" ,;|\t\r\n07.ea:{', '123456789012', 'NULL', '\\N'),
+    maxLength: 4,
+  });
   const value = fc.oneof({ arbitrary: text, weight: 4 }, fc.jsonValue({ maxDepth: 1 }));
   const name = fc.oneof(fc.constantFrom('a', 'b', 'c:number'), text);
   const record = fc.tuple(text.filter(Boolean), fc.dictionary(name, value, { maxKeys: 3 }));
   const property = fc.asyncProperty(fc.array(record, { maxLength: 3 }), async (pairs) => {
     const records = pairs.map(([id, fields]) => JSON.parse(JSON.stringify({ id, ...fields })));
-    const columns = columnsOf([records], style);
-    const lines = records.map((one) => columns.map((column) => cellOf(column, one, style)));
-    expect(await read([columns.map((column) => headingOf(column, style)), ...lines].join('\r\n'))).toEqual(records);
+    const columns = columnsOf([records]);
+    const lines = records.map((one) => columns.map((column) => cellOf(column, one)));
+    expect(
+      await read([columns.map((column) => headingOf(column)), ...lines].join('\r\n'), undefined, {
+        totals: false,
+        quotes: true,
+      }),
+    ).toEqual(records);
   });
   return fc.assert(property, { numRuns: 500 });
 });
@@ -102,11 +111,12 @@ it.each([
   ' =a',
   '007',
   '1e5',
-  '1234567890123456',
+  '123456789012',
+  'NULL',
   ...['007 ', '(5)', '5-', '50%', '$5', '1/2', '2024-01-02', '12:30', '1:30 pm', 'March 1', 'true'],
 ])('escapes %s, except in plain CSV', (id) => {
   const [column] = columnsOf([[{ id }]]);
-  expect([cellOf(column!, { id }), cellOf(column!, { id }, 'plain')]).toEqual([`'${id}`, id]);
+  expect([cellOf(column!, { id }), cellOf(column!, { id }, true)]).toEqual([`'${id}`, id]);
 });
 
 it.each(['7', 'u1', 'e5', 'May', '1@example.com', '2024-01-02T03:04:05.000Z'])('does not escape %s', (id) =>
@@ -131,24 +141,69 @@ it.each([
   '19.989999999999998436',
   ...['10.249999999999999999', '99.999999999999999999', '4.1099999999999997694e+30'],
   '402786194.06559563',
-])('refuses the decimal %s', (cell) => expect(read(`id,n:number\n1,${cell}`)).rejects.toThrow('too many digits'));
+])('the decimal %s needs --rounded allow', async (cell) => {
+  for (const content of [`id,n:number\n1,${cell}`, `{"id":"1","n":${cell}}`]) {
+    await expect(read(content)).rejects.toThrow(/line \d: .*, or pass --rounded allow/);
+    expect(await read(content, undefined, { rounded: 'allow' })).toEqual([{ id: '1', n: Number(cell) }]);
+  }
+});
 
-it.each<[string, RegExp]>([
-  ['id,a\n1,NULL\n2,NULL\n3,\\N', /NULL in 2 rows, first in line 2.*--null NULL.*--null '\\N'/s],
-  ['id,a\nx,1\nTotal,1\n,', /line 3 looks like a row of totals/],
-  ['id,a\nx,0.1\ny,0.2\nz,0.4\nall,0.7', /line 5 looks like a row of totals/],
-  [',id\n0,x', /unnamed first column/],
-  ['id\ta\n1\t"x\n2\t24"', /quotes join lines.*line 2/],
-  ['id\n4.01235E+12', /may have rounded/],
-  ['id,a\n1,"NULL"\n2,1e+21\n3,"Total\nRecall"', /^$/],
-])('the warnings for %j match %s', async (content, warnings) => {
+it.each(['9007199254740993', '1e999', '1e-999'])('--rounded allow does not accept %s', (cell) =>
+  expect(read(`id,n:number\n1,${cell}`, undefined, { rounded: 'allow' })).rejects.toThrow(/as text$/));
+
+it.each<[string, RegExp, Partial<CsvTarget>, unknown]>([
+  ['id,a\n1,NULL', /line 2: .*"a" has NULL; pass --null NULL/, { null: 'NULL' }, null],
+  ['id,a\n1,NA', /--no-null/, { null: false }, 'NA'],
+  ['id\ta\n1\t\\N', /--null '\\N'/, { escapes: true }, null],
+  ['id\ta\n1\t"C:\\\\temp\\t\\n', /a quote is not closed/, { escapes: true }, '"C:\\temp\t\n'],
+  ['id\ta\n1\tC:\\\\temp', /line 2: .*--escapes/, { escapes: true }, 'C:\\temp'],
+  ['id\ta\n1\tC:\\temp', /--no-escapes/, { escapes: false }, 'C:\\temp'],
+  ['id,a\nx,1\nTotal,1\n,', /line 3: .*row of totals/, { totals: false }, '1'],
+  ['id,a\nx,0.1\ny,0.2\nz,0.4\nall,0.7', /line 5: .*--no-totals/, { totals: false }, '0.7'],
+  ['id\ta\n1\t"x\n2\t24"', /line 2: quotes join lines/, { quotes: false }, '24"'],
+  ['id\ta\n1\t"x\n2\t24"', /or else --quotes/, { quotes: true }, 'x\n2\t24'],
+  ['id;a\n1;4,01235E+12', /may have rounded.*--rounded allow/, { rounded: 'allow' }, '4,01235E+12'],
+])('%j is refused with %s, and read with %j', async (content, message, choices, value) => {
+  await expect(read(content)).rejects.toThrow(message);
+  expect((await read(content, undefined, choices)).at(-1)!.a).toBe(value);
+});
+
+it("with --null '\\N', only a possible escape needs a decision", async () => {
+  const options = { null: '\\N' };
+  await expect(read('id,a\n1,C:\\\\temp', undefined, options)).rejects.toThrow('--escapes');
+  expect(await read('id,a,b\n1,C:\\Users,\\N', undefined, options)).toEqual([{ id: '1', a: 'C:\\Users', b: null }]);
+});
+
+it('quoted cells, an exact exponent and a label within the text need no flag', async () =>
+  expect(await read('id,a\n1,"NULL"\n2,1e+21\n"""3"" b","Total\nRecall"')).toEqual([
+    { id: '1', a: 'NULL' },
+    { id: '2', a: '1e+21' },
+    { id: '"3" b', a: 'Total\nRecall' },
+  ]));
+
+it('warns of an unnamed first column', async () => {
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => write.mockRestore());
   const notices = new Notices();
-  await read(content, undefined, { notices });
+  await read(',id\n0,x', undefined, { notices });
   notices.print();
-  expect(write.mock.calls.map(([text]) => text).join('')).toMatch(warnings);
+  expect(write.mock.calls.join()).toContain('unnamed first column');
 });
+
+it('no part of an exported line begins a formula, whichever separator splits it', () => {
+  const text = fc.string({ unit: fc.constantFrom(...'x;|\t\r\n" =+@'), minLength: 1, maxLength: 6 });
+  const property = fc.property(text, fc.oneof(text, fc.array(text), fc.dictionary(text, text)), (id, a) => {
+    const line = `${columnsOf([[{ id, a }]]).map((column) => cellOf(column, { id, a }))}`;
+    expect(line).not.toMatch(/(^"?\s*|[;|\t\r\n]["\s]*)[=+@]/);
+  });
+  fc.assert(property, { numRuns: 2_000 });
+});
+
+it.each([
+  [12.345, "'12.345"],
+  [-1767225612345, "'-1767225612345"],
+  [-12345, '-12345'],
+])('exports the number %d as %s', (n, cell) => expect(cellOf(columnsOf([[{ id: 'a', n }]])[1]!, { n })).toBe(cell));
 
 it.each<[string, object, unknown]>([
   ['{1,"a, \\"}",NULL,"NULL",""}', { type: 'array', items: { type: 'string' } }, ['1', 'a, "}', null, 'NULL', '']],

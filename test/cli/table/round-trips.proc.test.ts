@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
 import fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
-import { all, clean } from '../../client/tables/support.js';
+import { all, clean, userOf } from '../../client/tables/support.js';
 import { root } from '../../support/sources.js';
 import { clientUrl, withUsers } from './support.js';
 
@@ -23,11 +23,11 @@ const define = (cwd: string, standard: string) =>
 const converting = `
   validate(row) {
     if (row.deep?.n) row.deep.n++;
-    return { value: { ...row, price: row.price * 100, pin: 'hash', at: Date.now() } };
+    return { value: { ...row, price: row.price * 100, pin: 'hash', at: 1 } };
   },
   jsonSchema: { input: () => ({ properties: { pin: { type: ['number', 'null'] } } }) }`;
 
-it.each(['', ' --csv', ' --spreadsheet'])('export%s, drop and import give equal records under a converting schema', {
+it.each(['', ' --csv'])('export%s, drop and import give equal records under a converting schema', {
   tags: 'slow',
 }, async (flag) => {
   const { cwd, db, users, run } = await withUsers(0);
@@ -55,34 +55,69 @@ it.each(['', ' --csv', ' --spreadsheet'])('export%s, drop and import give equal 
 it('--definition names each field that it changes, and quotes no text of the input', async () => {
   const { cwd, run } = await withUsers(0);
   define(cwd, converting);
-  const { stderr } = await run(
-    `${load} --definition shop.mjs`,
-    '{"id":"a","price":500,"pin":"secret"}\n{"id":"b","price":1,"deep":{"n":1}}',
-  );
-  expect(stderr).toContain('changes the field "price" in 2 rows, first in line 1: 500 becomes 50000');
-  expect(stderr).toMatch(/changes the field "pin".*adds the field "at".*changes the field "deep"/s);
+  const command = `${load} --definition shop.mjs`;
+  const again = await run(command, '{"id":"a","price":500}');
+  expect(again).toMatchObject({
+    code: 3,
+    stderr: expect.stringMatching(/line 1: .*price: the schema changes.*--as-stored/),
+  });
+  const { code, stderr } = await run(command, '{"id":"a","price":0,"pin":"secret"}');
+  expect([code, stderr]).toEqual([0, expect.stringMatching(/changes the field "pin".*adds the field "at"/s)]);
   expect(stderr).not.toContain('secret');
 });
 
-it('a rounded number does not replace its original', { tags: 'slow' }, async () => {
+it('an export protects long numbers, and a rounded one needs --rounded allow', { tags: 'slow' }, async () => {
   const { users, run } = await withUsers(0);
   const record = await users.insert({ id: 'a', score: 1767225612345, team: '4012345678901' });
-  expect(await run('table export app/users --csv')).toMatchObject({
-    stdout: '\ufeffid,score:number,team\r\na,1767225612345,4012345678901\r\n',
-    stderr: has('--spreadsheet'),
-  });
-  expect(await run('table export app/users --spreadsheet')).toMatchObject({
-    stdout: has("a,'1767225612345,'4012345678901"),
-    stderr: '',
-  });
-  for (const csv of ['id,score:number\na,1.76723E+12', 'id;team\na;4,01235E+12', 'id,score:number\na,1.76723e+12'])
-    expect(await run(`${load} --replace`, csv)).toMatchObject({ code: 3, stderr: has('rounded form') });
+  for (const flag of ['--csv', '--spreadsheet'])
+    expect((await run(`table export app/users ${flag}`)).stdout).toContain("a,'1767225612345,'4012345678901");
+  expect((await run('table export app/users --plain')).stdout).toContain('a,1767225612345,4012345678901');
+  const csv = 'id,score:number\na,1.76723E+12';
+  expect(await run(`${load} --replace`, csv)).toMatchObject({ code: 3, stderr: has('may have rounded') });
   expect(await users.get('a')).toEqual(record);
-  for (const cell of ['1.767225612345E+12', '1.76722E+12', '2e+12'])
-    expect(await run(`${load} --replace`, `id,score:number\na,${cell}`)).toMatchObject({
-      code: 0,
-      stderr: has('may have rounded'),
-    });
+  await run(`${load} --replace --rounded allow`, csv);
+  expect(await users.get('a')).toEqual({ id: 'a', score: 1.76723e12 });
+});
+
+it('an export for a spreadsheet refuses a cell that would be cut, and a heading that would run', async () => {
+  const { users, run } = await withUsers(1);
+  for (const [fields, problem] of [
+    [{ note: 'x'.repeat(32_768) }, 'cut the field "note" of the record "a"'],
+    [{ 'x;=1+1;': 1 }, 'could run'],
+  ] as const) {
+    await users.put({ id: 'a', ...fields });
+    expect(await run('table export app/users --csv')).toMatchObject({ code: 3, stdout: '', stderr: has(problem) });
+  }
+});
+
+it.each(['', ' --csv'])('TTLs survive export%s and import, also into an empty table', async (flag) => {
+  const { db, users, run } = await withUsers(1);
+  await users.insert(userOf(1), { ttlMs: 3_600_000 });
+  const { stdout } = await run(`table export app/users${flag}`);
+  await users.delete('u1');
+  expect(await run(`${load} --replace`, stdout.replace(/\d{4}(?=-\d\d-)/, '2001'))).toMatchObject({
+    code: 0,
+    stderr: has('skipping an expired record'),
+  });
+  expect(await users.get('u1')).toBeUndefined();
+  expect(await run(`${load} --replace`, stdout)).toMatchObject({ code: 0 });
+  expect([await users.get('u1'), await users.verify()]).toEqual([userOf(1), clean(2)]);
+  expect(await db.command('TTL', 'app/users#r/u0')).toBe(-1);
+  expect(await db.command('TTL', 'app/users#r/u1')).toSatisfy((ttl: number) => ttl > 3_000 && ttl <= 3_601);
+});
+
+it('--replace keeps the exact deadline of a record, also for its new entries', async () => {
+  const { db, users, run } = await withUsers(0);
+  await users.insert(userOf(1), { ttlMs: 3_600_000 });
+  const deadlines = async () =>
+    Promise.all((await all(db.keys('app/users#'))).map((key) => db.command('PEXPIRETIME', key)));
+  const before = await deadlines();
+  expect(await run(`${load} --replace`, 'id,email\nu1,new')).toMatchObject({ code: 0 });
+  expect([await users.getBy('email', { email: 'new' }), await deadlines()]).toEqual([
+    { id: 'u1', email: 'new' },
+    before,
+  ]);
+  expect((await run(load, '{"id":"a","#expires":"2999-02-30T00:00:00.000Z"}')).stderr).toContain('should be a time');
 });
 
 it('--as-stored warns of CSV without types, because its schema supplies none', async () => {
@@ -93,26 +128,33 @@ it('--as-stored warns of CSV without types, because its schema supplies none', a
   expect((await run(command, 'id,price:number\na,500')).stderr).not.toContain('--types');
 });
 
-it('the warnings explain a bad line', async () => {
-  const { run } = await withUsers(1);
-  expect(await run(load, 'id,score:number\na,NULL')).toMatchObject({ code: 3, stderr: has('--null NULL') });
+it('different rows with one id are refused, unless --repeated chooses one', async () => {
+  const { users, run } = await withUsers(1);
+  const csv = 'id,team\na,x\nb,y\nb,y\na,z';
+  for (const flag of ['', ' --replace', ' --if-absent'])
+    expect(await run(`${load}${flag}`, csv)).toMatchObject({
+      code: 3,
+      stderr: has('line 5: line 2 has the id "a" too'),
+    });
+  expect(await users.count('id')).toBe(1);
+  expect(await run(`${load} --repeated last`, csv)).toMatchObject({ code: 0, stdout: has('2 added') });
+  expect((await users.get('a'))!.team).toBe('z');
+  await run(`${load} --replace --repeated first`, csv);
+  expect((await users.get('a'))!.team).toBe('x');
 });
 
-it('a rounded number does not stop an import that keeps its original', async () => {
-  const { users, run } = await withUsers(0);
-  await users.insert({ id: 'a', score: 1767225612345 });
-  expect(await run(`${load} --if-absent`, 'id,score:number\na,1.76723E+12')).toMatchObject({ code: 0 });
-});
-
-it('a repeated id is named with both lines, and without the advice to replace', async () => {
-  const { run } = await withUsers(1);
-  for (const [flag, code] of [
-    ['', 1],
-    [' --replace', 0],
-  ] as const) {
-    const result = await run(`${load}${flag}`, 'id,team\na,x\nb,y\na,z');
-    expect(result).toMatchObject({ code, stderr: has('lines 2 and 4 have the id "a"') });
-    expect(result.stderr).not.toContain('--replace');
+it('the flags for ambiguous cells reach the reader', { tags: 'slow' }, async () => {
+  const { users, run } = await withUsers(1);
+  for (const [flag, text, team] of [
+    ['--no-null', 'id,team\na,NA', 'NA'],
+    ['--escapes', 'id\tteam\na\tC:\\\\temp', 'C:\\temp'],
+    ['--no-escapes', 'id\tteam\na\tC:\\temp', 'C:\\temp'],
+    ['--quotes', 'id,team\na,"x\nb,y"', 'x\nb,y'],
+    ['--no-totals', 'team,id\nTotal,a', 'Total'],
+  ]) {
+    expect(await run(`${load} --replace`, text), flag).toMatchObject({ code: 3, stderr: has(flag!) });
+    expect(await run(`${load} --replace ${flag}`, text), flag).toMatchObject({ code: 0 });
+    expect(await users.get('a')).toEqual({ id: 'a', team });
   }
 });
 
@@ -129,41 +171,12 @@ it('the files of databases import, or their errors name the remedy', { tags: 'sl
   expect(await all(users.list('id'))).toMatchObject([{ tags: ['red'] }, { n: null, zip: '"x', tags: [] }]);
 });
 
-it('a short number replaces one that rounds to it, and --rounded overrides the decision', {
-  tags: 'slow',
-}, async () => {
-  const { users, run } = await withUsers(0);
-  for (const [score, cell, flag, code] of [
-    [187654321000, '2E+11', '', 0],
-    [200000000123, '2E+11', '', 0],
-    [2931200000000, '2.93E+12', '', 0],
-    [1767240000000, '1.7672E+12', '', 0],
-    [1767200012345, '1.7672E+12', '', 3],
-    [187654321000, '2E+11', ' --rounded refuse', 3],
-    [1767225612345, '1.76723E+12', ' --rounded allow', 0],
-  ] as const) {
-    await users.put({ id: 'a', score });
-    const result = await run(`${load} --replace${flag}`, `id,score:number\na,${cell}`);
-    expect(result).toMatchObject({ code, stderr: has('rounded form') });
-    expect(result.stderr).not.toContain(`${score}`);
-    expect((await users.get('a'))!.score).toBe(code === 0 ? Number(cell) : score);
-  }
-});
-
 it('the warnings quote no secret that the schema has kept or made', async () => {
   const { cwd, run } = await withUsers(0);
   define(cwd, "validate: ({ id, key, code }) => ({ value: { id, key: key.trim(), code: +code, auth: ['secret'] } })");
   const { stderr } = await run(`${load} --definition shop.mjs`, '{"id":"a","key":" secret","code":"4711","pin":4711}');
   expect(stderr).toContain('key becomes other text');
   expect(stderr).not.toMatch(/secret|4711/);
-});
-
-it('only the first repeated ids are named, and the others are counted', async () => {
-  const { run } = await withUsers(1);
-  const ids = Array.from({ length: 1_000 }, (_, n) => n % 500);
-  const { code, stderr } = await run(`${load} --replace`, `id\n${ids.join('\n')}`);
-  expect([code, stderr.trim().split('\n').length]).toEqual([0, 21]);
-  expect(stderr).toContain('further ids are repeated in 480 rows, first in line 522');
 });
 
 it('an interrupted import counts all that it has written', {

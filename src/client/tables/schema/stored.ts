@@ -65,7 +65,7 @@ export async function examine(table: AnyDefinition, stored: Fields, output: Fiel
 export const examineValid = async (table: AnyDefinition, record: Fields): Promise<Examined> =>
   examine(table, record, (await validated(table, copyOf(record))).fields);
 
-/** Rejects if the schema would change a record that is about to be stored. One of the `unknown` values may cause that. */
+/** Rejects if the schema would change a record that is about to be stored. An `unknown` value may cause that. */
 export async function requireSettled(table: AnyDefinition, { fields }: Encoded, unknown: readonly Difference[]) {
   const changes = changesIn(table, fields, await outputOf(table, fields));
   if (changes.length > 0) throw convertedAgain(table, changes, unknown);
