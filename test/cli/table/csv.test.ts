@@ -112,7 +112,7 @@ it.each([
   '007',
   '1e5',
   '123456789012',
-  'NULL',
+  ...['NULL', 'wahr', '1. Mai', '3 Okt', 'März 2024'],
   ...['007 ', '(5)', '5-', '50%', '$5', '1/2', '2024-01-02', '12:30', '1:30 pm', 'March 1', 'true'],
 ])('escapes %s, except in plain CSV', (id) => {
   const [column] = columnsOf([[{ id }]]);
