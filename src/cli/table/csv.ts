@@ -137,7 +137,6 @@ export async function* csvRows(path: string, bytes: AsyncIterable<Buffer>, head:
     printNotice(`${nameOf(path)}: the header is in line ${header.line}; ignoring the lines above it`);
   const trim = header.cells.length > 1 && header.cells.slice(1).every(({ text }) => text.startsWith(' '));
   const totals = new Totals();
-  let lastLine = 0;
   let readRow: ((row: Cells) => Row) | undefined;
   for await (const piece of cellsOf(path, bytes, { delimiter, trim, quote: quoteOf(target) })) {
     const rows: Row[] = [];
@@ -147,16 +146,19 @@ export async function* csvRows(path: string, bytes: AsyncIterable<Buffer>, head:
         checkQuotes(row, delimiter, target);
         if (readRow) {
           rows.push(readRow(row));
-          totals.add(row.cells.map(({ text }) => text));
-          lastLine = row.line;
+          totals.add(
+            row.line,
+            row.cells.map(({ text }) => text),
+          );
         } else readRow = rowReader(row, delimiter, target);
       } catch (error) {
         throw error instanceof BadObject ? badLine(path, row.line, error.message) : error;
       }
     yield rows;
   }
-  if (target.totals !== false && totals.areInLastRow)
-    throw badLine(path, lastLine, 'this looks like a row of totals; remove it, or pass --no-totals if it is a record');
+  const line = target.totals === false ? undefined : totals.line;
+  if (line)
+    throw badLine(path, line, 'this looks like a row of totals; remove it, or pass --no-totals if it is a record');
 }
 
 /** A quote within a cell is text. One at its start may enclose it, so that must be unambiguous. */
@@ -185,13 +187,21 @@ const escapedCharacters: Readonly<Record<string, string>> = {
 
 function textOf({ name }: Column, cell: Cell, delimiter: string, { escapes, null: nullWord }: Choices): string {
   const { text } = cell;
-  if (escapes === false || !text.includes('\\')) return text;
-  const isEscaped = !text.replace(/\\[\\bfnrtv]/g, '').includes('\\');
-  if (escapes && isEscaped) return text.replace(/\\(.)/g, (_, letter: string) => escapedCharacters[letter]!);
-  const where = `the column ${JSON.stringify(name)} has a backslash`;
-  if (escapes) throw new BadObject(`${where} that is no escape of PostgreSQL; double it, or leave out --escapes`);
-  if (!isEscaped || cell.isQuoted || (nullWord !== '\\N' && delimiter !== '\t')) return text;
-  throw new BadObject(`${where}; pass --escapes for the text format of PostgreSQL, or --no-escapes to keep it`);
+  if (escapes === false) return text;
+  const hasEscapes = text.includes('\\') && !text.replace(/\\[\\bfnrtv]/g, '').includes('\\');
+  const where = `the column ${JSON.stringify(name)}`;
+  if (escapes) {
+    if (hasEscapes) return text.replace(/\\(.)/g, (_, letter: string) => escapedCharacters[letter]!);
+    if (!text.includes('\\')) return text;
+    throw new BadObject(`${where} has a backslash that is no escape of PostgreSQL; double it, or leave out --escapes`);
+  }
+  const hasTabs = delimiter === '\t';
+  const hasNullOfPostgres = nullWord === '\\N';
+  const isAmbiguous = hasEscapes
+    ? hasNullOfPostgres || (hasTabs && !cell.isQuoted)
+    : hasNullOfPostgres && hasTabs && (cell.isQuoted || text === '');
+  if (!isAmbiguous) return text;
+  throw new BadObject(`${where} reads differently in the text format of PostgreSQL; pass --escapes or --no-escapes`);
 }
 
 function readCell(column: Column, cell: Cell, delimiter: string, choices: Choices): unknown {
@@ -204,8 +214,8 @@ function readCell(column: Column, cell: Cell, delimiter: string, choices: Choice
   const allowsRounding = choices.rounded === 'allow';
   if (!allowsRounding && looksRounded(text))
     throw refuse(`${text}, which a spreadsheet may have rounded; write all digits, or pass --rounded allow`);
-  const isMissing = text === '' && !isQuoted && !choices.escapes;
-  return valueIn(column, isMissing ? null : textOf(column, cell, delimiter, choices), delimiter, allowsRounding);
+  const content = textOf(column, cell, delimiter, choices);
+  return valueIn(column, content === '' && !isQuoted && !choices.escapes ? null : content, delimiter, allowsRounding);
 }
 
 function rowReader(header: Cells, delimiter: string, target: CsvTarget): (row: Cells) => Row {

@@ -12,7 +12,7 @@ import { Load } from '../../client/tables/load.js';
 import { existsReason } from '../../client/tables/load-plan.js';
 import { definitionOf, type OpenDefinition, storedCatalog, storedIndexes } from '../../client/tables/open.js';
 import { describeIndex, notBuilt, shellWord } from '../../client/tables/problems.js';
-import { replacementFrom } from '../../client/tables/schema/put.js';
+import { checkAgainstStored, replacementFrom } from '../../client/tables/schema/put.js';
 import { readInput } from '../../terminal/input.js';
 import { CliError, printable, printNotice } from '../../terminal/report.js';
 import { describeLoad, describeRefusal } from '../../transfer/import-tables.js';
@@ -25,7 +25,7 @@ import { maxRowBytes } from './csv.js';
 import { jsonLine } from './export.js';
 import type { TableFlags } from './flags.js';
 import { jsonFields, rowsOf } from './rows.js';
-import { usesSchema, Validation } from './validation.js';
+import { storedRecords, takeDeadline, usesSchema, Validation } from './validation.js';
 
 const sampleRecords = 100;
 
@@ -45,11 +45,17 @@ export async function put(engine: Engine, flags: TableFlags, name: string, json?
     throw new CliError(`put needs a JSON object, with double quotes around names and text: '{"id":"1"}'`, 2);
   if (!fields) throw new CliError('put needs a JSON object: as an argument, or from a pipe or file', 2);
   const definition = await definitionFor(engine, flags, name);
-  const validate = async () => replacementFrom(definition, jsonFields(fields, source, flags));
+  const validate = async () => {
+    const deadlineMs = takeDeadline(engine, fields);
+    const record = await replacementFrom(definition, jsonFields(fields, source, flags));
+    for (const old of await storedRecords(engine, definition, record.conversions.length > 0 ? [record.id] : []))
+      await checkAgainstStored(definition, record, old);
+    return { ...record, deadlineMs };
+  };
   const record = await validate().catch(({ message }: Error) => printNotice(printable(message)));
   if (!record) return 1;
   const load = await beginLoad(engine, { ...flags, replace: true }, definition, false);
-  await load.write([{ id: record.id, text: record.text }]);
+  await load.write([record]);
   await load.finish();
   if (load.counts.refused === 0) await print(jsonLine(record.fields));
   return load.counts.refused > 0 ? 1 : 0;

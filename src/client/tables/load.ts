@@ -8,6 +8,7 @@ import type { Engine } from '../core/engine.js';
 import { hasCode } from '../core/errors.js';
 import { Access } from './access.js';
 import type { AnyDefinition } from './definition.js';
+import { refuseIfEvictable } from './eviction.js';
 import { catalogKey, type Index, recordKey } from './layout.js';
 import { Duplicates, type Scratch } from './load-duplicates.js';
 import { type IfExists, isWriting, planLoad, type Read, type RecordWrite, type Step } from './load-plan.js';
@@ -177,6 +178,7 @@ export class Load {
   }
 
   async #pretend(writes: readonly RecordWrite[]): Promise<Step[]> {
+    await refuseIfEvictable(this.#engine, this.#table.name);
     const steps = await this.#plan(this.#options.dryRunWith!, writes, async (keys) => {
       const found = await new Access(this.#engine, this.#engine, this.#table).read(keys);
       const texts = keys.map((key, at) => this.#pretended.get(key) ?? found[at]?.text);

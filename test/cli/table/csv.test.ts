@@ -160,6 +160,8 @@ it.each<[string, RegExp, Partial<CsvTarget>, unknown]>([
   ['id\ta\n1\tC:\\temp', /--no-escapes/, { escapes: false }, 'C:\\temp'],
   ['id,a\nx,1\nTotal,1\n,', /line 3: .*row of totals/, { totals: false }, '1'],
   ['id,a\nx,0.1\ny,0.2\nz,0.4\nall,0.7', /line 5: .*--no-totals/, { totals: false }, '0.7'],
+  ['id;a\nx;1,5\ny;1,5\nz;2\nalle;5,00 €', /line 5: .*totals/, { totals: false }, '5,00 €'],
+  ['id,a\nx,1\nTOTAL (1 item),1\nas of May,x', /line 3: .*totals/, { totals: false }, 'x'],
   ['id\ta\n1\t"x\n2\t24"', /line 2: quotes join lines/, { quotes: false }, '24"'],
   ['id\ta\n1\t"x\n2\t24"', /or else --quotes/, { quotes: true }, 'x\n2\t24'],
   ['id;a\n1;4,01235E+12', /may have rounded.*--rounded allow/, { rounded: 'allow' }, '4,01235E+12'],
@@ -170,7 +172,8 @@ it.each<[string, RegExp, Partial<CsvTarget>, unknown]>([
 
 it("with --null '\\N', only a possible escape needs a decision", async () => {
   const options = { null: '\\N' };
-  await expect(read('id,a\n1,C:\\\\temp', undefined, options)).rejects.toThrow('--escapes');
+  for (const content of ['id,a\n1,C:\\\\temp', 'id,a\n1,"C:\\\\temp"', 'id\ta\n1\t"all"', 'id\ta\n1\t'])
+    await expect(read(content, undefined, options)).rejects.toThrow('--escapes');
   expect(await read('id,a,b\n1,C:\\Users,\\N', undefined, options)).toEqual([{ id: '1', a: 'C:\\Users', b: null }]);
 });
 

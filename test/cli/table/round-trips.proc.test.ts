@@ -106,6 +106,26 @@ it.each(['', ' --csv'])('TTLs survive export%s and import, also into an empty ta
   expect(await db.command('TTL', 'app/users#r/u1')).toSatisfy((ttl: number) => ttl > 3_000 && ttl <= 3_601);
 });
 
+it('put takes the TTL of an exported line', async () => {
+  const { db, users, run } = await withUsers(0);
+  await users.insert(userOf(1), { ttlMs: 3_600_000 });
+  const { stdout } = await run('table export app/users');
+  expect(await run('table put app/users', stdout.replace(/\.\d+Z/, 'Z'))).toMatchObject({ code: 0 });
+  expect(await users.get('u1')).toEqual(userOf(1));
+  expect(await db.command('TTL', 'app/users#r/u1')).toBeGreaterThan(3_000);
+});
+
+it('import and put with a definition do not convert a stored value again', async () => {
+  const { cwd, users, run } = await withUsers(0);
+  define(cwd, "validate: (row) => ({ value: { ...row, note: row.note === 'on' } })");
+  const record = await users.insert({ id: 'a', note: true });
+  for (const command of [`${load} --replace`, 'table put app/users'])
+    expect((await run(`${command} --definition shop.mjs`, JSON.stringify(record))).stderr).toContain(
+      'note: the schema',
+    );
+  expect(await users.get('a')).toEqual(record);
+});
+
 it('--replace keeps the exact deadline of a record, also for its new entries', async () => {
   const { db, users, run } = await withUsers(0);
   await users.insert(userOf(1), { ttlMs: 3_600_000 });

@@ -30,12 +30,29 @@ it('a new index on a new field finds the old records, which keep their TTLs and 
     expect(await db.table(Newer).verify()).toEqual(clean(3));
   }));
 
-it('an index is not built without the records that cannot get its field', () =>
+it('an index build adds only its fields, whatever else the schema would change', () =>
   onOneNode(async ({ db }) => {
     await fill(db, 1);
-    const users = db.table(withSchema((user) => ({ team: 'none', ...user, score: user.score! * 100 })));
-    await expect(users.sync()).rejects.toThrow('score: the schema changes its own output');
+    const users = db.table(withSchema((user) => ({ team: 'none', note: 1, ...user, score: user.score! * 100 })));
+    await users.sync();
+    expect((await users.page('byTeam')).items).toEqual([{ id: 'u0', score: 1, team: 'none' }]);
+  }));
+
+it('an index is not built on a field that comes from a value that is converted again', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1);
+    const users = db.table(withSchema(({ id, score }) => ({ id, score: score! * 100, team: `${score! * 100}` })));
+    await expect(users.sync()).rejects.toThrow(/record "u0".*score: the schema changes its own output/);
     expect((await rejectionOf(users.page('byTeam'))).code).toBe('no-index');
+  }));
+
+it('backfill adds a default that has defaults of its own', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1);
+    const users = db.table(
+      withSchema((user) => ({ ...user, note: user.note ? { theme: 'light', ...user.note } : {} })),
+    );
+    expect(await users.sync({ backfill: true })).toEqual({ built: ['byTeam'], dropped: [], backfilled: 1 });
   }));
 
 it('backfill adds fields beside writers, before the index is ready, and keeps TTLs', () =>
@@ -68,7 +85,7 @@ it('backfill fills a new unique index and nested fields, and changes no stored v
     const schema = schemaOf<User>(({ id, score, note, email = `${id}@` }) => ({
       id,
       email,
-      score,
+      score: score! * 100,
       note: (note as object[]).map((item) => ({ b: 2, ...item })),
     }));
     const users = db.table(defineTable('app/users', { schema, unique: { email: ['email'] } }));

@@ -218,6 +218,13 @@ it.each<[string, (row: Row) => object, object]>([
     }
   }));
 
+it('undefined needs ignoreUndefined also for a successor that the record does not have yet', () =>
+  onOneNode(async ({ db }) => {
+    await tableOf(db).insert({ id, bio: 'old' });
+    const rows = tableOf(db, renaming, { retired: ['bio'] });
+    await expect(rows.update(id, { about: undefined })).rejects.toThrow('ignoreUndefined');
+  }));
+
 it('a patch wins over the retired value that it repeats', () =>
   onOneNode(async ({ db }) => {
     const stored = await tableOf(db).insert({ id, bio: 'old' });

@@ -8,6 +8,7 @@ import { type Fields, isObject } from '../layout.js';
 import { convertedAgain } from '../problems.js';
 import { copyOf, type Difference, fieldOf, isAddition, occurrencesIn } from './differences.js';
 import { changesIn, type Encoded, outputOf, replacementsIn, validated } from './records.js';
+import { unsettledIn } from './settling.js';
 
 export interface Replacement extends Encoded {
   /** What the schema has changed within the given fields. */
@@ -21,8 +22,9 @@ export async function replacementFrom(table: AnyDefinition, input: unknown): Pro
   const record = await validated(table, input);
   const isGiven = (change: Difference) => !(isAddition(change) && change.path.length === 1);
   const conversions = changesIn(table, given, record.fields).filter(isGiven);
-  if (conversions.length > 0)
-    refuseAmong(table, conversions, changesIn(table, record.fields, await outputOf(table, record.fields)));
+  const converted = new Set(conversions.map(fieldOf));
+  const unsettled = converted.size > 0 ? await unsettledIn(table, given, record.fields, converted) : [];
+  if (unsettled.length > 0) throw convertedAgain(table, unsettled);
   return { ...record, conversions };
 }
 
@@ -31,11 +33,7 @@ export async function checkAgainstStored(table: AnyDefinition, { conversions }: 
   const repeated = occurrencesIn(stored, conversions);
   if (repeated.length === 0) return;
   const output = await outputOf(table, stored);
-  refuseAmong(table, repeated, output ? replacementsIn(table, stored, output) : repeated);
-}
-
-function refuseAmong(table: AnyDefinition, conversions: readonly Difference[], unstable: readonly Difference[]): void {
-  const converted = new Set(conversions.map(fieldOf));
-  const again = unstable.filter((change) => converted.has(fieldOf(change)));
+  const converted = new Set(repeated.map(fieldOf));
+  const again = output ? replacementsIn(table, stored, output).filter((one) => converted.has(fieldOf(one))) : repeated;
   if (again.length > 0) throw convertedAgain(table, again);
 }

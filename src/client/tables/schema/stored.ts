@@ -12,6 +12,7 @@ import {
   copyOf,
   type Difference,
   differences,
+  fieldOf,
   isAddition,
   isRemoval,
   isSameAt,
@@ -19,8 +20,9 @@ import {
   restored,
   withValues,
 } from './differences.js';
-import { changesIn, type Encoded, encode, outputOf, replacementsIn, retiredIn, validated } from './records.js';
+import { type Encoded, encode, outputOf, replacementsIn, retiredIn, validated } from './records.js';
 import { type Contest, contestOver } from './retired.js';
+import { unsettledIn } from './settling.js';
 
 export interface Examined {
   /** The record with the values that it lacks, and without the retired ones. */
@@ -65,21 +67,33 @@ export async function examine(table: AnyDefinition, stored: Fields, output: Fiel
 export const examineValid = async (table: AnyDefinition, record: Fields): Promise<Examined> =>
   examine(table, record, (await validated(table, copyOf(record))).fields);
 
-/** Rejects if the schema would change a record that is about to be stored. An `unknown` value may cause that. */
-export async function requireSettled(table: AnyDefinition, { fields }: Encoded, unknown: readonly Difference[]) {
-  const changes = changesIn(table, fields, await outputOf(table, fields));
-  if (changes.length > 0) throw convertedAgain(table, changes, unknown);
-}
-
 /** Adds the missing values, replaces the retired ones, and changes nothing else. Undefined if there are neither. */
 export async function completed(table: AnyDefinition, stored: Fields): Promise<Encoded | undefined> {
-  const { fields, added, retired, unstable, unknown, contest, misplaced } = await examineValid(table, stored);
+  const found = await examineValid(table, stored);
+  const { fields, added, retired, contest, misplaced } = found;
   if (added.length + misplaced.length + retired.length === 0) return undefined;
   if (contest.successors[0]) throw undecided(table, contest.successors[0]);
-  // A new value must not be computed from one that was converted twice.
-  if (unstable.length > 0) throw convertedAgain(table, unstable, unknown);
   if (misplaced[0]) throw reordered(table, misplaced[0]);
-  const record = encode(table, fields);
-  await requireSettled(table, record, unknown);
-  return record;
+  await checkAdded(table, fields, added, found);
+  return encode(table, fields);
+}
+
+/** Adds those of the `indexed` fields that a record lacks and the schema supplies. Undefined if there are none. */
+export async function withIndexed(table: AnyDefinition, stored: Fields, indexed: readonly string[]) {
+  const absent = indexed.filter((field) => !Object.hasOwn(stored, field));
+  const output = absent.length > 0 && (await outputOf(table, stored));
+  if (!output || !absent.some((field) => Object.hasOwn(output, field))) return undefined;
+  const found = await examine(table, stored, output);
+  const added = found.added.filter((value) => absent.includes(fieldOf(value)));
+  const fields = withValues(stored, added);
+  await checkAdded(table, fields, added, found);
+  return encode({ ...table, retired: [] }, fields);
+}
+
+/** A new value must not come from one that is converted twice, or from a field that stays and would renew it. */
+async function checkAdded(table: AnyDefinition, fields: Fields, added: readonly Difference[], found: Examined) {
+  const probe = withValues(fields, found.unstable);
+  if (found.unstable.length > 0 && !(await outputOf(table, probe))) throw convertedAgain(table, found.unstable);
+  const changes = await unsettledIn(table, probe, probe, new Set(added.map(fieldOf)));
+  if (changes.length > 0) throw convertedAgain(table, [...found.unstable, ...changes], found.unknown);
 }
