@@ -15,8 +15,8 @@ const released: Readonly<Record<string, readonly string[]>> = JSON.parse(read('t
 
 const codeOf = (reply: Reply): string => lineReply(reply, false).split(' ', 2).join(' ');
 
-/** A client would run a script again after one of these codes. */
-const retryable = ['no-leader', 'timeout', 'stopping', 'lost', 'disk-full', 'session', 'order'];
+/** These codes describe the node or the session. After most of them, a client would run a script again. */
+const nodeCodes = ['no-leader', 'timeout', 'stopping', 'lost', 'disk-full', 'session', 'order', 'unsupported'];
 
 describe.each(Object.entries(released))('the released texts of %s', (code, texts) => {
   const withOtherCode = (expected: string, replyOf: (text: string) => Reply) =>
@@ -27,9 +27,9 @@ describe.each(Object.entries(released))('the released texts of %s', (code, texts
     expect(withOtherCode(code, (text) => unpack(pack(new Failure(text))))).toEqual([]);
   });
 
-  it('keep their code if a script returns them, unless a client would retry', () => {
-    const isRetryable = code.startsWith('UNKNOWN ') || retryable.includes(code.slice('ERR '.length));
-    expect(withOtherCode(isRetryable ? 'ERR failed' : code, (text) => new ScriptFailure(text))).toEqual([]);
+  it('keep their code if a script returns them, unless they describe the node', () => {
+    const describesNode = code.startsWith('UNKNOWN ') || nodeCodes.includes(code.slice('ERR '.length));
+    expect(withOtherCode(describesNode ? 'ERR failed' : code, (text) => new ScriptFailure(text))).toEqual([]);
   });
 });
 
