@@ -164,7 +164,10 @@ it('takes a prefix, a TTL for cookies without an expiry date, and touch: false',
 
 describe('the store alone', () => {
   const call = (method: 'get' | 'set' | 'touch' | 'compareAndSet', ...args: readonly unknown[]): Promise<unknown> =>
-    Reflect.apply(promisify(sessionStore(db)[method]), sessionStore(db), args);
+    new Promise((resolve, reject) => {
+      const callback = (error: unknown, result: unknown) => (error ? reject(error) : resolve(result));
+      Reflect.apply(sessionStore(db)[method], sessionStore(db), [...args, callback]);
+    });
 
   it.each(['set', 'touch'] as const)('%s deletes a session whose cookie has expired', async (method) => {
     await call('set', 'id', {});

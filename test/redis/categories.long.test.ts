@@ -31,7 +31,7 @@ const documented = {
   '+@all -@read does not allow': 'watch memory|stats',
   '+@transaction does not allow': 'watch',
   '+@all -@transaction also allows': 'watch',
-  '+@write does not allow': `flushdb flushall swapdb ${changesLibraries}`,
+  '+@write does not allow': `swapdb ${changesLibraries} flushdb flushall`,
   '+@scripting does not allow': changesLibraries,
   '+@connection also allows': `${harmlessAcl} ${aboutNodes}`,
   '+@connection does not allow': 'client|list client|kill client|unblock',

@@ -287,6 +287,13 @@ function withoutBlockingScript(step: RandomStep): RandomStep {
   return words.some((word) => /^(b[lrz]m?pop.*|blmove|block)$/i.test(word)) ? { ...step, words } : step;
 }
 
+/** Unlike Redis, a node refuses FLUSHDB after a refused SELECT. test/server/databases.test.ts covers that. */
+function withoutRefusedFlush(steps: readonly RandomStep[]): RandomStep[] {
+  const isNamed = ({ words }: RandomStep, name: string) => words[0]?.toLowerCase() === name;
+  const first = steps.findIndex((step) => isNamed(step, 'select') && !/^(\d|1[0-5])$/.test(step.words[1] ?? ''));
+  return steps.filter((step, at) => first < 0 || at < first || !isNamed(step, 'flushdb'));
+}
+
 /** A large case may overrun a node's history of changes, which closes its subscribers. */
 const hasSameEvents = (name: string, steps: readonly RandomStep[]): boolean =>
   !largeFamilies[name] && (needsRedis8(name) || !steps.some(setsPastDate));
@@ -302,7 +309,7 @@ async function compare(players: readonly [Player, Player], plan: Plan, isOld: bo
     const dice = new Dice(plan.seed * 1_000_003 + i);
     const protocol = dice.of<Protocol>(2, 3);
     const { steps: drawn, family } = caseOf(order[i % order.length]!, dice);
-    const steps = isOld ? drawn.map(withoutBlockingScript) : [...drawn];
+    const steps = withoutRefusedFlush(isOld ? drawn.map(withoutBlockingScript) : drawn);
     if (dice.once(3)) steps.unshift(...selecting(dice.of(1, 15)));
     commands += steps.length;
     if (dice.once(2) && hasSameEvents(order[i % order.length]!, steps)) steps.push(eventsStep);

@@ -62,7 +62,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     // Each value needs more space than the one before.
     h.send(
       c,
-      lines(1_000, (i) => `SET a ${'v'.repeat(4 * i)}`),
+      lines(1_000, (i) => `SET a ${'v'.repeat(4 * i + 4)}`),
     );
     h.send(c, 'SET a last\n');
     expect(usedBytes(h)).toBeLessThan(before + 40_000);
@@ -83,10 +83,10 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     expect(usedBytes(h)).toBeLessThan(before + 10_000);
     const replies = h.send(
       c,
-      `${lines(40, (i) => `GET own${i}`)}EXISTS k11-1001 k12-1002 k1 own3\nSET k1 2\nGET k1\nCOMMIT\n`,
+      `${lines(40, (i) => `GET own${i}`)}EXISTS k11-1001 k12-1002 k1 own3\nSET k1 2\nGET k1\nROLLBACK\n`,
     );
     expect(replies).toBe(`${'"1"\n'.repeat(40)}(integer) 1\nOK\n"2"\nOK\n`);
-    expect(h.send(c, 'COUNT\n')).toBe('(integer) 41\n');
+    expect(h.send(c, 'COUNT\n')).toBe('(integer) 0\n');
   });
 
   test('pending output can span several memory blocks', () => {

@@ -14,6 +14,18 @@ it('leader finds the oldest of many candidates that keep their random keys, as t
     expect(await db.election('a').leader()).toEqual({ value: '39', token: 1 });
   }, oneNode));
 
+it('a waiter sees a holder that has kept its random key', () =>
+  inCluster(async (cluster) => {
+    const { db } = tapped(cluster);
+    const key = queuePrefix('', 'a') + '0'.repeat(24);
+    await db.command('SET', key, stampedValue(1, ''));
+    const waiting = track(db.lock('a'));
+    await cluster.sleep(1_000);
+    expect(waiting.isSettled).toBe(false);
+    await db.command('DEL', key);
+    await cluster.until(() => waiting.isSettled);
+  }, oneNode));
+
 it('observe goes on after its reader has fallen behind the history of changes', () =>
   inCluster(
     async (cluster) => {

@@ -3,7 +3,6 @@
  * All have the same routes. `/slow` changes its session only after `/resume`.
  */
 import { EventEmitter, once } from 'node:events';
-import { promisify } from 'node:util';
 import fastifyCookie from '@fastify/cookie';
 import fastifySession from '@fastify/session';
 import { RedisStore } from 'connect-redis';
@@ -20,7 +19,11 @@ const client = await createClient({ url: `redis://${process.argv[2]}` }).connect
 const secret = 'a secret of at least thirty-two characters';
 const hour = () => ({ maxAge: 3_600_000, secure: false, sameSite: 'strict' });
 const gate = new EventEmitter();
-const call = (object, method, ...args) => promisify(object[method]).call(object, ...args);
+// Node.js 24 warns if promisify gets a function that also returns a promise.
+const call = (object, method, ...args) =>
+  new Promise((resolve, reject) => {
+    object[method](...args, (error, result) => (error ? reject(error) : resolve(result)));
+  });
 
 const routes = {
   visit: (request) => (request.session.visits = (request.session.visits ?? 0) + 1),

@@ -437,12 +437,13 @@ describe('a full disk', () => {
     // Writes that were in flight may take effect. Later ones get an error at once, and take no effect.
     expect(replies.filter((reply) => reply !== 'OK').length).toBeLessThanOrEqual(3);
     expect(await cluster.ask(leader, 'SET news 1')).toBe('OK');
-    for (const line of ['SET a 1', 'GET news', 'BEGIN', 'INCR a']) {
+    for (const line of ['SET a 1', 'GET news', 'INCR a', 'BEGIN']) {
       const asked = cluster.now;
       expect(await client.ask(line, 20_000)).toMatch(/^ERR disk-full the disk of this node/);
       slowest = Math.max(slowest, cluster.now - asked);
     }
     expect(slowest).toBeLessThan(250);
+    expect(await client.ask('ROLLBACK')).toBe('OK');
     expect(await client.ask('GET key1 STALE')).toContain(value);
     await cluster.sleep(60_000);
     const told = (node: SimNode) => node.lines.filter((line) => /snapshot of entry/.test(line) && !/debug/.test(line));
