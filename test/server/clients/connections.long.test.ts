@@ -171,7 +171,7 @@ describe('unread replies', () => {
         options: { read: 'quorum', heartbeatMs: 100 },
         store,
         log: { lastIndex: () => 0 },
-        consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => reads.onReadIndex(id, 0, undefined) }) },
+        consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => reads.onReadIndex(id, 0, 0) }) },
         meters: { read() {} },
         passingTime: { maxAgeMs: 100, requestRecentEntry() {} },
         application: { connections },
