@@ -7,7 +7,7 @@ import { changesIn, outputOf, replacementsIn } from './records.js';
 /** A default can have defaults of its own, which only the next run adds. A value that is wrapped anew never ends. */
 const maxNestedDefaults = 8;
 
-/** The changes that further runs would make to `record`, which the schema has made of `input`, in any or some fields. */
+/** The changes that further runs would make to `record`, the schema's result for `input`, in any or some fields. */
 export async function unsettledIn(
   table: AnyDefinition,
   input: Fields,
