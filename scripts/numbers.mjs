@@ -69,6 +69,11 @@ function modulesOf(tables) {
     tables;
   const numbered = (names, first) => names.map((name, i) => [name, first + i]);
   const codesOf = (rows) => rows.filter(({ code }) => code > 0).map(({ name, code }) => [name, code]);
+  // No key specification can describe the keys of RANGE and ATOMIC, which are the same as on the line protocol.
+  const withLineKeys = (row) =>
+    row.keys.length > 0
+      ? row
+      : { ...row, keys: commands.find(({ name }) => name === row.name.toUpperCase())?.keys ?? [] };
   const errors = numbered(messageNames, 0).filter(([name]) => /^(ERR|UNKNOWN) /.test(messages[name]));
   return {
     errors: [namespace('Err', errors)],
@@ -82,7 +87,7 @@ function modulesOf(tables) {
     resp: [
       namespace('RespMsg', numbered(respMessageNames, FIRST_RESP_MESSAGE)),
       namespace('RespCmd', codesOf(redisCommands)),
-      keysFunction('keysOfRequest', redisCommands, keyPositions),
+      keysFunction('keysOfRequest', redisCommands.map(withLineKeys), keyPositions),
     ],
   };
 }

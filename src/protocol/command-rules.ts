@@ -45,12 +45,37 @@ export function bitsOfRule(rule: string): number | undefined {
   return rule[1] === '@' ? categoryBits(rule.slice(2)) : undefined;
 }
 
+/** The commands and ATOMIC clauses that Redis lacks, and their counterparts in Redis. */
+const counterparts: Readonly<Record<string, string>> = {
+  CAS: 'set',
+  COUNT: 'dbsize',
+  RANGE: 'scan',
+  ENTRY: 'get',
+  BEGIN: 'multi',
+  COMMIT: 'exec',
+  ROLLBACK: 'discard',
+  METRICS: 'info',
+  IFVALUE: 'get',
+  IFREV: 'get',
+  IFEXISTS: 'exists',
+  SETPX: 'set',
+  SETKEEP: 'set',
+  STAMP: 'set',
+};
+
+/** The name by which rules allow or deny a command, which is given in upper case. */
+export const counterpartOf = (name: string): string => counterparts[name] ?? name.toLowerCase();
+
 /** The basic categories that each command needs. */
 const neededBits = new Map<string, number>([[BACKUP, categories.admin]]);
 /** The commands that each name in a rule stands for. */
 const commandsByRuleName = new Map<string, string[]>([[BACKUP, [BACKUP]]]);
 
-for (const parent of redisCommands)
+/** Whether rules name a command. The others are checked as their counterparts, and ATOMIC as its clauses. */
+export const hasOwnRule = ({ name, needs }: RedisCommand): boolean =>
+  needs !== 'atomic' && counterpartOf(name.toUpperCase()) === name;
+
+for (const parent of redisCommands.filter(hasOwnRule))
   for (const row of [parent, ...parent.subcommands]) {
     neededBits.set(row.name, demands[parent.needs].category | demands[row.needs].category);
     const groups = redisCategoriesOf(row).map((name) => `@${name}`);
@@ -84,24 +109,3 @@ export function overridesOf(rules: readonly string[]): Overrides {
   }
   return overrides;
 }
-
-/** The commands and ATOMIC clauses of the line protocol whose Redis counterpart has another name. */
-const counterparts: Readonly<Record<string, string>> = {
-  CAS: 'set',
-  COUNT: 'dbsize',
-  RANGE: 'scan',
-  ENTRY: 'get',
-  BEGIN: 'multi',
-  COMMIT: 'exec',
-  ROLLBACK: 'discard',
-  METRICS: 'info',
-  IFVALUE: 'get',
-  IFREV: 'get',
-  IFEXISTS: 'exists',
-  SETPX: 'set',
-  SETKEEP: 'set',
-  STAMP: 'set',
-};
-
-/** The name by which rules allow or deny a command of the line protocol. */
-export const counterpartOf = (name: string): string => counterparts[name] ?? name.toLowerCase();

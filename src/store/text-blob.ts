@@ -137,7 +137,8 @@ function putRedisCommand(head: DataView, at: number, command: RedisCommand, text
   const { name, arity, code, subcommands } = command;
   if (!/^([a-z_]{1,24}|[a-z]{7}-[a-z]{1,16})$/.test(name)) throw new Error(`text blob: ${name} is not 1 to 24 letters`);
   for (let i = 0; i < REDIS_NAME_BYTES; i++) head.setUint8(at + i, name.charCodeAt(i) || 0);
-  head.setInt32(at + 24, arity, true);
+  head.setInt16(at + 24, arity, true);
+  head.setUint8(at + 26, command.flags.includes('no_multi') ? 1 : 0);
   head.setUint8(at + 28, code);
   head.setUint8(at + 29, command.flags.includes('write') ? 1 : 0);
   head.setUint8(at + 30, runOf(command));

@@ -134,6 +134,16 @@ it('refuses commands that block or leave state on the connection', async () => {
   expect(await call(`${url}/xread/streams/block/0`)).toEqual(result(null));
 });
 
+it('compares and sets by revision, and waits for a change', async () => {
+  const reply = async (...args: (string | number)[]) => (await call(url, args)).body.result;
+  const [, revision] = await reply('ATOMIC', 'IFREV', 'cas', 0, 'SET', 'cas', 'a');
+  expect((await reply('ENTRY', 'cas'))[3]).toEqual([['a', revision, -1]]);
+  const waiting = reply('CHANGES', 'AFTER', revision, 'WAIT', 60_000, 'cas');
+  expect(await reply('ATOMIC', 'IFREV', 'cas', 0, 'SET', 'cas', 'b')).toEqual(['failed', 0]);
+  const [, next] = await reply('ATOMIC', 'IFREV', 'cas', revision, 'SET', 'cas', 'c');
+  expect((await waiting)[3]).toEqual([['set', 'cas', 'c', next]]);
+});
+
 it('answers pipelined requests in order', async () => {
   const replies = await text(raw(`GET /incr/q ${headers}\r\nGET /incr/q ${headers}Connection: close\r\n\r\n`));
   expect(replies.match(/\{.*?\}/g)).toEqual(['{"result":1}', '{"result":2}']);

@@ -1,8 +1,9 @@
+import { hasOwnRule } from '../../src/protocol/command-rules.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
 
-/** Every command and subcommand that needs a login, with as few arguments as it takes. */
+/** Every command and subcommand that needs a login and that rules can name, with as few arguments as it takes. */
 export const sampleCommands = redisCommands
-  .filter(({ needs }) => needs !== 'nothing')
+  .filter((row) => row.needs !== 'nothing' && hasOwnRule(row))
   .flatMap((parent) => (parent.arity === -1 || !parent.subcommands[0] ? [parent] : []).concat(parent.subcommands))
   .map((row) => {
     const names = row.name.split('|');

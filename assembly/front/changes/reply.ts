@@ -5,16 +5,14 @@
 import { Connection, connSlot, Flag } from '../conn';
 import { putJsonString } from '../line/json';
 import { putByte, putInteger, replyBegin, replyDrop, replyEnd, replyTooLong, reserve, advanceOutput } from '../output';
-import { COLON, putBulk, putHead, putNull, STAR } from '../resp/reply';
+import { COLON, putBulk, putField, putHead, putMapHead, putName, putNull, STAR } from '../resp/reply';
 import { RespMsg } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
 import { clientKey, clientKeyLength, matchesWatcher, scan } from './scan';
 import { Watcher } from './watcher';
-import { F_SCRATCH, OWN } from '../../layout';
 import * as ring from '../../table/ring';
 
 const COMMA: u32 = ascii(',');
-const PERCENT: u32 = ascii('%');
 
 /** Writes the reply to CHANGES. Returns false, writing nothing, if it would be too long. */
 export function putChanges(c: Connection, w: Watcher): bool {
@@ -30,7 +28,7 @@ export function putChanges(c: Connection, w: Watcher): bool {
     i++;
   }
   if (!isResp) endLine();
-  else if (scan.skip != 0) putRespField(ascii('skip'), scan.skip);
+  else if (scan.skip != 0) putField(ascii('skip'), scan.skip);
   const fits = !replyTooLong();
   if (fits) replyEnd();
   else replyDrop();
@@ -65,7 +63,7 @@ function put(text: u64): void {
 }
 
 /** Writes the name of a field, after the character `separator`. */
-function putName(separator: u32, name: u64): void {
+function putLineName(separator: u32, name: u64): void {
   putByte(separator);
   put(ascii('"'));
   put(name);
@@ -73,9 +71,9 @@ function putName(separator: u32, name: u64): void {
 }
 
 function beginLine(): void {
-  putName(ascii('{'), ascii('revision'));
+  putLineName(ascii('{'), ascii('revision'));
   putInteger(scan.after);
-  putName(COMMA, ascii('changes'));
+  putLineName(COMMA, ascii('changes'));
   put(ascii('['));
 }
 
@@ -98,7 +96,7 @@ function putLineChange(change: ring.Change, i: u32, hasValue: bool): void {
 function endLine(): void {
   put(ascii(']'));
   if (scan.skip != 0) {
-    putName(COMMA, ascii('skip'));
+    putLineName(COMMA, ascii('skip'));
     putInteger(scan.skip);
   }
   put(ascii('}\n'));
@@ -106,27 +104,16 @@ function endLine(): void {
 
 // ---- RESP
 
-function putRespName(name: u64): void {
-  store<u64>(OWN, name, F_SCRATCH);
-  putBulk(OWN + F_SCRATCH, lengthOf(name));
-}
-
-function putRespField(name: u64, n: u64): void {
-  putRespName(name);
-  putHead(COLON, n);
-}
-
 function beginResp(isResp3: bool): void {
-  const fieldCount = scan.skip == 0 ? 2 : 3;
-  putHead(isResp3 ? PERCENT : STAR, isResp3 ? fieldCount : 2 * fieldCount);
-  putRespField(ascii('revision'), scan.after);
-  putRespName(ascii('changes'));
+  putMapHead(scan.skip == 0 ? 2 : 3, isResp3);
+  putField(ascii('revision'), scan.after);
+  putName(ascii('changes'));
   putHead(STAR, scan.count);
 }
 
 function putRespChange(change: ring.Change, isResp3: bool, hasValue: bool): void {
   putHead(STAR, 4);
-  putRespName(nameOf(change.type));
+  putName(nameOf(change.type));
   putBulk(clientKey(change), clientKeyLength(change));
   const message = typeMessage(change);
   if (change.type == ring.CHANGE_SET && hasValue) putBulk(change.key + change.keyLength, change.valueLength);

@@ -18,7 +18,7 @@ export function reportKeys(request: usize): void {
   if (kind == requests.COLLECTION) reportKey(slot, request + requests.COLLECTION_KEY);
   else if (kind == requests.GET || kind == requests.TYPE || kind == requests.TTL || kind == requests.PTTL)
     reportKey(slot, request + 4);
-  else if (kind == requests.MGET || kind == requests.EXISTS) {
+  else if (kind == requests.MGET || kind == requests.EXISTS || kind == requests.ENTRY) {
     const end = request + requests.requestBytes(request);
     for (let key = asRequest(request).data; key < end; key += asPackedArg(key).size) reportKey(slot, key);
   }

@@ -43,7 +43,7 @@ export function commandAtIndex(slot: u32): RedisCommand {
 // @ts-ignore: decorator
 @inline
 export function arityFits(command: RedisCommand): bool {
-  const arity = command.arity;
+  const arity: i32 = command.arity;
   const count = <i32>argCount();
   return arity >= 0 ? count == arity : count >= -arity;
 }

@@ -82,6 +82,14 @@ KEYS *                        RWOC
 SCAN 0                        RWOC
 CHANGES AFTER 0 a: a:b        ROC
 CHANGES AFTER 0 a: b:         -
+ENTRY a:k a:l                 ROC
+ENTRY a:k b:l                 -
+RANGE a: a; VALUES            ROC
+RANGE a: b                    -
+RANGE a: a; VALUES FOLLOW b:  -
+ATOMIC SET a:k 1              WO
+ATOMIC IFREV a:k 0 SET a:k 1  O
+ATOMIC SET a:k 1 DEL b:k      -
 RANDOMKEY                     RWOC
 DBSIZE                        RWOC
 FLUSHDB                       -
@@ -327,20 +335,23 @@ describe('the permission tables of this test', () => {
 
 describe('a user may run exactly the permitted commands', () => {
   const redis = rowsOf(resp);
+  const standalone = /^(CHANGES|ENTRY|RANGE|ATOMIC) /;
 
   it('with RESP', async () => {
     expect(await matrix('resp', redis, [])).toEqual(redis.map(wanted));
   });
 
   it('between MULTI and EXEC', async () => {
-    // The node authorizes subcommands when it answers them, which it does not do inside MULTI. No user may run CHANGES
-    // there.
-    const rows = redis.filter(({ command }) => !/^(ACL|CLIENT|CHANGES) /.test(command));
+    // The node authorizes subcommands when it answers them, which it does not do inside MULTI. No user may run the
+    // commands of `standalone` there.
+    const rows = redis.filter(({ command }) => !/^(ACL|CLIENT) /.test(command) && !standalone.test(command));
     expect(await matrix('resp', rows, ['MULTI'])).toEqual(rows.map(wanted));
   });
 
   it('in scripts, which need a permission of their own', async () => {
-    const rows = redis.filter(({ command }) => !/^(HELLO|AUTH|RESET|QUIT|ACL|CLIENT|CHANGES) /.test(`${command} `));
+    const rows = redis.filter(
+      ({ command }) => !/^(HELLO|AUTH|RESET|QUIT|ACL|CLIENT) /.test(`${command} `) && !standalone.test(command),
+    );
     const script = (command: string) => {
       const words = command.split(' ').map((word) => `'${word}'`);
       return `EVAL return(redis.pcall(${words.join(',')})) 0`;
