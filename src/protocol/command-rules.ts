@@ -90,6 +90,9 @@ export const commandsNamed = (name: string): readonly string[] | undefined => co
 const isInCategory = (name: string, category: string): boolean =>
   category === '@all' || name === BACKUP || commandsNamed(category)!.includes(name);
 
+/** The key of the override that is present while a command is allowed by its name, and not only by a category. */
+export const byName = (command: string): string => `+${command}`;
+
 /**
  * Computes the overrides by applying rules in order. A rule for a basic category clears conflicting overrides of the
  * commands that need that category. It clears a denial only if Redis also puts the command in the category, so
@@ -100,11 +103,16 @@ export function overridesOf(rules: readonly string[]): Overrides {
   for (const rule of rules) {
     const allows = rule[0] === '+';
     const bits = bitsOfRule(rule);
-    if (bits === undefined) for (const name of commandsNamed(rule.slice(1)) ?? []) overrides.set(name, allows);
+    if (bits === undefined)
+      for (const name of commandsNamed(rule.slice(1)) ?? []) {
+        overrides.set(name, allows);
+        if (!allows) overrides.delete(byName(name));
+        else if (rule[1] !== '@') overrides.set(byName(name), true);
+      }
     else
       for (const [name, isAllowed] of overrides) {
         const isAffected = (neededBits.get(name)! & bits) !== 0 && (isAllowed || isInCategory(name, rule.slice(1)));
-        if (isAffected && isAllowed !== allows) overrides.delete(name);
+        if (isAffected && isAllowed !== allows) for (const key of [name, byName(name)]) overrides.delete(key);
       }
   }
   return overrides;

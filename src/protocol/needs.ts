@@ -69,6 +69,9 @@ export const demands = {
   /** ATOMIC reads the keys of its conditions, and writes those of its effects. */
   atomic: of('write', read, write),
   scripting: of('scripting'),
+  /** The subcommand changes or deletes code that other users run with their own permissions (`mayRunSubcommand`). */
+  functions: of('write'),
+  scripts: of('scripting'),
   /** The command runs a script. The user needs read or write access to each declared key. */
   script: of('scripting', read | write),
   connection: of('connection'),
