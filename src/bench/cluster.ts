@@ -16,6 +16,7 @@
  * Other clients of the cluster make the numbers differ.
  */
 import type { Address } from '../client/address.js';
+import { Connection } from '../client/connection.js';
 import { loginFor, useLogin } from '../client/login.js';
 import { defaultTls, useTls } from '../client/tls.js';
 import type { LoadOptions, LoadResult } from './load.js';
@@ -96,6 +97,7 @@ export async function benchCluster(
   const bareServer = baseline ? await startBare(await freePorts(1)) : undefined;
   try {
     const tls = defaultTls();
+    await Promise.all(addresses.map((address) => Connection.checkedLogin(address)));
     const targets = (localCluster?.targets ?? addresses).map((target) => ({ ...target, tls, ...loginFor(target) }));
     const checkCounters = await watchCounters(targets);
     const runs: ClusterRun[] = [];

@@ -7,8 +7,7 @@ import {
   parseReply,
 } from '../protocol/cluster.js';
 import { type Address, formatAddress, parseAddress } from './address.js';
-import { ask, NoReply } from './connection.js';
-import { loginFor } from './login.js';
+import { ask, Connection, NoReply } from './connection.js';
 
 const connectMs = 2_000;
 /** The reply timeout is long because the leader may have to finish another membership change first. */
@@ -82,7 +81,12 @@ async function askAll(
 /** Sends the request to one node. Rejects with an Error that begins with the node's address if there is no answer. */
 async function askOne(address: Address, request: ClusterRequest): Promise<ReturnType<typeof parseReply>> {
   return parseNodeReply(
-    await ask(address, encodeRequest(request, loginFor(address)), connectMs, replyTimeoutMs),
+    await ask(
+      address,
+      encodeRequest(request, await Connection.checkedLogin(address, connectMs)),
+      connectMs,
+      replyTimeoutMs,
+    ),
     formatAddress(address),
   );
 }

@@ -9,8 +9,8 @@ import { type Address, formatAddress } from './address.js';
 import { type ErrorReply, explainSelect, isErrorReply, parseError } from './error-reply.js';
 import { encodeLine } from './line-codec.js';
 import { LineSplitter } from './lines.js';
-import { defaultLoginTimeoutMs, loginFor } from './login.js';
-import { dial } from './tls.js';
+import { defaultLoginTimeoutMs, type Login, loginFor, plainTextProbe, servesPlainText } from './login.js';
+import { dial, tlsFor } from './tls.js';
 
 /** A reply above this size closes the connection. A server sends no reply above 8 MiB unless it is configured to. */
 export const maxReplyBytes = 64 * 1024 * 1024;
@@ -53,8 +53,12 @@ export class ConnectionError extends Error {
   }
 }
 
+/** The optional login of a local administrator is a proof that works only once, and only on this machine. */
+const needsProbe = (address: Address, login?: Login): boolean => !!login && !login.isOptional && !tlsFor(address);
+
 export class Connection {
   readonly address: Address;
+  readonly takesLogin: boolean;
   readonly #socket: Duplex;
   #handlers: ConnectionHandlers | undefined;
   /** Requests buffered until the end of this tick. Undefined until the tick's first request is sent. */
@@ -73,9 +77,21 @@ export class Connection {
     if (!isDatabase(database)) throw new TypeError(`the database of the address must be ${databaseForm}`);
     const connection = await Connection.dial(address, timeoutMs);
     const limitMs = Math.max(timeoutMs, loginTimeoutMs);
-    if (login) await connection.#setUp(['AUTH', login.user, login.password], limitMs, login.isOptional);
-    if (database !== 0) await connection.#setUp(['SELECT', String(database)], limitMs);
+    if (needsProbe(address, login)) await connection.#probe(limitMs);
+    const auth = login && encodeLine(['AUTH', login.user, login.password]);
+    if (auth) await connection.#setUp(auth, limitMs, (line) => (login.isOptional ? 'OK' : line));
+    if (database !== 0) await connection.#setUp(encodeLine(['SELECT', String(database)]), limitMs, explainSelect);
     return connection;
+  }
+
+  /** The login for a connection of another protocol. Rejects with a ConnectionError if it must not be sent. */
+  static async checkedLogin(address: Address, timeoutMs = defaultLoginTimeoutMs): Promise<Login | undefined> {
+    const login = loginFor(address);
+    if (!needsProbe(address, login)) return login;
+    const connection = await Connection.dial(address, timeoutMs);
+    await connection.#probe(timeoutMs);
+    connection.close();
+    return login;
   }
 
   /**
@@ -111,18 +127,19 @@ export class Connection {
         isOpen = true;
         clearTimeout(timer);
         socket.off('error', fail);
-        resolve(new Connection(address, socket));
+        resolve(new Connection(address, socket, opens === 'secureConnect'));
       });
     });
   }
 
-  /** Uses a stream that is open already. */
+  /** Uses a stream within this process that is open already. */
   static over(address: Address, stream: Duplex): Connection {
-    return new Connection(address, stream);
+    return new Connection(address, stream, true);
   }
 
-  private constructor(address: Address, socket: Duplex) {
+  private constructor(address: Address, socket: Duplex, takesLogin: boolean) {
     this.address = address;
+    this.takesLogin = takesLogin;
     this.#socket = socket;
     let reason = 'the server closed the connection';
     const lines = new LineSplitter(maxReplyBytes, {
@@ -141,11 +158,15 @@ export class Connection {
     socket.once('close', () => this.#handlers?.closed(reason));
   }
 
-  async #setUp(args: readonly string[], timeoutMs: number, isOptional = false): Promise<void> {
+  #probe(timeoutMs: number): Promise<void> {
+    return this.#setUp(plainTextProbe, timeoutMs, (line) => (servesPlainText(line) ? 'OK' : line));
+  }
+
+  /** Closes the connection and rejects, unless `explain` makes `OK` of the reply. */
+  async #setUp(request: Uint8Array, timeoutMs: number, explain: (line: string) => string): Promise<void> {
     try {
-      const [line = ''] = await this.exchange(encodeLine(args), timeoutMs);
-      const reply = args[0] === 'SELECT' ? explainSelect(line) : line;
-      if (reply === 'OK' || isOptional) return;
+      const reply = explain((await this.exchange(request, timeoutMs))[0]!);
+      if (reply === 'OK') return;
       throw new ConnectionError(this.address, reply, { refusal: isErrorReply(reply) ? parseError(reply) : undefined });
     } catch (error) {
       this.close();

@@ -35,3 +35,10 @@ export function loginOf(fields: Pick<Address, 'user' | 'password' | 'token'>, ow
 
 /** How long a client waits for a login: the check of a password is slow by design, and more so on a busy node. */
 export const defaultLoginTimeoutMs = 10_000;
+
+/**
+ * Without TLS, a login is sent only after the node has answered this request, which needs none. A node that requires
+ * TLS refuses it, and so does a server of another kind.
+ */
+export const plainTextProbe = Buffer.from('HELP PING\n');
+export const servesPlainText = (reply: string): boolean => reply.startsWith('["PING');

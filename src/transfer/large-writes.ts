@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { toLatin1 } from '../base/latin1.js';
 import { type Address, formatAddress } from '../client/address.js';
-import { loginFor } from '../client/login.js';
+import { Connection } from '../client/connection.js';
 import { watchReplyTimeout } from '../client/reply-timeout.js';
 import { dial } from '../client/tls.js';
 import { maxLimits } from '../commands/limits.js';
@@ -69,7 +69,7 @@ async function ask(address: Address, args: Args): Promise<RespValue> {
   let code = 'TRYAGAIN';
   try {
     await waitForOpen(socket, opens);
-    const login = loginFor(address);
+    const login = await Connection.checkedLogin(address);
     const refusal = login && (await exchange(['AUTH', toLatin1(login.user), toLatin1(login.password)]));
     if (refusal instanceof Failure && !login?.isOptional) return refusal;
     const selectReply = address.database && (await exchange(['SELECT', String(address.database)]));

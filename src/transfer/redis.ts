@@ -10,8 +10,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { toLatin1 } from '../base/latin1.js';
 import { passwordVariants } from '../base/secret-text.js';
 import { type Address, formatAddress, withoutLogin } from '../client/address.js';
+import { Connection } from '../client/connection.js';
 import { encodeLine } from '../client/line-codec.js';
-import { loginFor } from '../client/login.js';
 import { dial, type TlsOptions } from '../client/tls.js';
 import { readUrl } from '../client/url.js';
 import { maxLimits } from '../commands/limits.js';
@@ -133,7 +133,9 @@ export class Redis {
         if (!url.tls) error.message += '; if it speaks TLS, use rediss://';
         throw error;
       });
-    let answer: RespValue | undefined;
+    // A server that requires TLS must get no password. It closes the connection, or refuses as a node does.
+    let [answer] = url.tls || loginsOf(url).length === 0 ? [] : await ask([['PING']]);
+    if (answer instanceof Failure && answer.text.startsWith('ERR protocol ')) redis.expect(answer);
     for (const login of loginsOf(url)) {
       [answer] = await ask([['AUTH', ...login.map(toLatin1)]]);
       if (!(answer instanceof Failure)) break;
@@ -147,12 +149,14 @@ export class Redis {
 
   /** Connects to a node of the cluster, with the TLS and the login of this program. */
   static async openNode(address: Address): Promise<Redis> {
+    const login = await Connection.checkedLogin(address).catch((error: Error) => {
+      throw new CliError(error.message);
+    });
     const { socket, opens } = dial(address, { noDelay: true });
     const node = new Redis(formatAddress(address), socket);
     await waitForOpen(socket, opens).catch((error: Error) => {
       throw node.#readError(whyClosed(error));
     });
-    const login = loginFor(address);
     const [answer] = await node.ask(login ? [['AUTH', toLatin1(login.user), toLatin1(login.password)]] : []);
     const [selectReply] = await node.ask(address.database ? [['SELECT', `${address.database}`]] : []);
     const refusal = [login?.isOptional ? undefined : answer, selectReply].find((one) => one instanceof Failure);

@@ -2,8 +2,7 @@
 import { toLatin1 } from '../../base/latin1.js';
 import { type Address, formatAddress } from '../../client/address.js';
 import { unknownOutcome } from '../../client/cluster.js';
-import { describeSocketError, NoReply } from '../../client/connection.js';
-import { loginFor } from '../../client/login.js';
+import { Connection, ConnectionError, describeSocketError, NoReply } from '../../client/connection.js';
 import { dial } from '../../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import { CliError } from '../../terminal/report.js';
@@ -36,7 +35,9 @@ export async function sendAcl(addresses: readonly Address[], ...args: readonly s
       return reply;
     } catch (error) {
       if (error instanceof CliError && !isOutcomeUnknown) throw error;
-      reasons.push(`${formatAddress(address)}: ${(error as Error).message}`);
+      reasons.push(
+        `${formatAddress(address)}: ${error instanceof ConnectionError ? error.reason : (error as Error).message}`,
+      );
       if (error instanceof CliError) break;
       isOutcomeUnknown ||= isChange && error instanceof NoReply;
     }
@@ -45,7 +46,7 @@ export async function sendAcl(addresses: readonly Address[], ...args: readonly s
 }
 
 async function ask(address: Address, args: readonly string[]): Promise<RespValue> {
-  const login = loginFor(address);
+  const login = await Connection.checkedLogin(address);
   const requests = login ? [['AUTH', login.user, login.password], args] : [args];
   const replies = await exchange(address, requests);
   const [loginReply, reply] = login ? replies : [undefined, ...replies];

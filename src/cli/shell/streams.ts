@@ -146,7 +146,7 @@ class Stream {
 
   async monitor(): Promise<void> {
     const address = this.#nodes[0]!;
-    const login = this.#login(address);
+    const login = this.#login === loginFor ? await Connection.checkedLogin(address) : this.#login(address);
     const connection = await Connection.dial(address, defaultLoginTimeoutMs);
     await this.#untilAborted((fail) => {
       let expectedFrame: 'login' | 'confirmation' | 'command' = login ? 'login' : 'confirmation';

@@ -13,6 +13,8 @@ export interface Wire {
   readonly address: Address;
   /** The time at which the last bytes arrived. */
   heardMs: number;
+  /** Whether a login needs no `plainTextProbe`: the wire is encrypted, or the node has already served it. */
+  readonly takesLogin?: boolean;
   /** `reply` gets each line without its newline, and may keep the bytes. `closed` is not called after `close`. */
   on(handlers: { reply(line: Buffer): void; closed(reason: string): void }): void;
   /** Sends complete lines. */

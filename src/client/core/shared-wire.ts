@@ -109,6 +109,8 @@ class VirtualWire implements Wire {
   /** 0 until the first frame. */
   id = 0;
   readonly address: Address;
+  /** The node has agreed to share the socket. */
+  readonly takesLogin = true;
   #heardMs: number;
   readonly #shared: SharedWire;
   #handlers: Parameters<Wire['on']>[0] | undefined;
