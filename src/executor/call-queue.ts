@@ -21,7 +21,7 @@ import type { Executor } from './executor.js';
 import { failedProgress } from './forwarder.js';
 import { isStreamable } from './long/streamed-read.js';
 import { encodeReply, replyWithoutEffects } from './replies.js';
-import { type Call, type Progress, parseBlocked } from './request.js';
+import { type Call, type Progress, parseBlocked, partsOf } from './request.js';
 import { route } from './routing.js';
 import { type Wait, waitOf } from './wait.js';
 import { clientLeft } from './waiters.js';
@@ -109,6 +109,7 @@ export class CallQueue {
     const run = { identity: client.identity, client, encoding, tasks: calls, onWritten: tracking.onWritten(client) };
     const progress = await route(executor, client, run).catch((error) => failedProgress(run, toReply(error)));
     const { replies, messages, costs } = progress;
+    if (progress.hasUndeclaredReads && client.isTracking) tracking.scriptHasRead(client, 'unknown');
     if (costs) for (let at = 0; at < replies.length; at++) executor.activity.recordCall(client, calls[at]!, costs[at]);
     for (let at = 0; at < replies.length; at++)
       executor.audit.logUnreportedFlushes(client, calls[at]!, replies[at]!, progress.index);
@@ -171,6 +172,8 @@ export class CallQueue {
     const { longRequests, replica, server } = this.#executor;
     // Track the call's keys again, because invalidations sent after the earlier replies may have untracked them.
     if (this.#client.isTracking) server.tracking.willRun(this.#client, [call]);
+    if (this.#client.isTracking && partsOf(program).some((part) => 'source' in part))
+      server.tracking.scriptHasRead(this.#client, 'unknown');
     const permissions = replica.users.permissionsOf(this.#client.identity);
     const request = { program, database, watched, answers, permissions, bulk };
     const { blocked, reply } = await longRequests.run(request, this.#client, call);

@@ -42,6 +42,7 @@ export interface Server {
   readonly pubsub: { publish(kind: Message['kind'], channel: string, text: string): unknown };
   readonly tracking: {
     willRun(client: Client, calls: readonly Call[]): void;
+    scriptHasRead(client: Client, keys: readonly string[] | 'unknown'): void;
     onWritten(client: Client): Run['onWritten'];
   };
   readonly databases: { refusalOf(client: Client, database: number): Promise<Failure | undefined> };

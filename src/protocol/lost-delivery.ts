@@ -7,7 +7,7 @@
  */
 import { messages } from './commands.js';
 
-const head = `${messages.replyLost.split(';')[0]}; `;
+export const lostHead = `${messages.replyLost.split(';')[0]}; `;
 
 /** Where each command's reply line has the first entry's id. A thread returns no other form of a reply. */
 const firstIds = new Map([
@@ -19,13 +19,15 @@ const firstIds = new Map([
 export function lostDelivery(program: unknown, replyLine: string): string | undefined {
   const firstId = Array.isArray(program) ? firstIds.get(String(program[0]).toUpperCase()) : undefined;
   const parts = firstId?.exec(replyLine)?.slice(1);
-  return parts && head + parts.map((part) => BigInt(part).toString(36)).join('-');
+  return parts && lostHead + parts.map((part) => BigInt(part).toString(36)).join('-');
 }
 
 const fromBase36 = (text: string): bigint =>
   [...text].reduce((sum, digit) => 36n * sum + BigInt(Number.parseInt(digit, 36)), 0n);
 
 export function idOfLostDelivery(line: string): string | undefined {
-  const id = line.slice(head.length);
-  return line.startsWith(head) && /^[\da-z]+-[\da-z]+$/.test(id) ? id.split('-').map(fromBase36).join('-') : undefined;
+  const id = line.slice(lostHead.length);
+  return line.startsWith(lostHead) && /^[\da-z]+-[\da-z]+$/.test(id)
+    ? id.split('-').map(fromBase36).join('-')
+    : undefined;
 }

@@ -81,15 +81,14 @@ describe('collections', () => {
       expect(() => db.lpop('l', { fence: 1 } as never)).toThrow('fence must be a lock');
     }));
 
-  it('a pop whose reply is lost runs only once, and rejects if the reply was too large for the session to keep', () =>
+  it('a pop whose reply is lost runs only once, and returns its element however long that is', () =>
     withDb(async (db, loseReply) => {
       await db.rpush('l', ['short', 'x'.repeat(2_000), 'next', 'last']);
       loseReply();
       expect(await db.lpop('l')).toBe('short');
       loseReply();
-      const [lost, next] = [db.lpop('l'), db.lpop('l')];
-      await expect(lost).rejects.toMatchObject({ code: 'lost', definite: false });
-      expect([await next, await db.lrange('l')]).toEqual(['next', ['last']]);
+      expect(await Promise.all([db.lpop('l'), db.lpop('l')])).toEqual(['x'.repeat(2_000), 'next']);
+      expect(await db.lrange('l')).toEqual(['last']);
     }));
 });
 

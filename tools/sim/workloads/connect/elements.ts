@@ -71,11 +71,11 @@ export class Elements {
       }
       const popped = await db.lpop(key, options);
       if (popped !== undefined) this.counts['elements popped by connect']++;
+      if (popped?.endsWith(padding)) this.counts['replies too long for a session']++;
       return () => checker.popped(popped === undefined ? undefined : Number(popped));
     } catch (error) {
       if (!hasCode(error, 'unreachable', 'lost', 'disk-full', 'out-of-memory'))
         throw new Violation('replies', `a push or pop of connect was rejected with ${String(error)}`);
-      if (error.code === 'lost') this.counts['replies too long for a session']++;
       if (error.definite) return () => {};
       return () => (element === undefined ? checker.mayHavePopped() : checker.mayHavePushed(element));
     }

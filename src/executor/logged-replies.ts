@@ -1,0 +1,51 @@
+/**
+ * Replies that are too long for their session. A round's entry holds all its replies, so the session stores only where
+ * the reply is, and the leader answers a retry from its log. So a pop keeps its element through a failover.
+ *
+ * The stored line begins like any `lost`, which is what an older leader sends to the client. Its numbers are in base
+ * 36, so that it fits the 63 bytes that a session always keeps.
+ */
+import type { Reply } from '../commands/replies/reply.js';
+import { messages } from '../protocol/commands.js';
+import { lostHead } from '../protocol/lost-delivery.js';
+import type { ReplicaApi } from '../replica/api.js';
+import { readRound } from '../store/rounds.js';
+import { readResults, splitResults } from './batch.js';
+
+const head = `${lostHead}@`;
+
+/** The line that stands for a reply. `position` counts the earlier replies of the round at this log index. */
+export const pointerTo = (index: number, position: number): string =>
+  `${head}${index.toString(36)}.${position.toString(36)}`;
+
+/** Reads the replies of earlier rounds, for the round after the entry `baseIndex`. */
+export class LoggedReplies {
+  readonly #log: ReplicaApi['log'];
+  readonly #baseIndex: number;
+  /** A client resends its whole pipeline, whose replies share an entry. */
+  #last: { readonly index: number; readonly record: Buffer; readonly replies: readonly Reply[] } | undefined;
+
+  constructor(log: ReplicaApi['log'], baseIndex: number) {
+    this.#log = log;
+    this.#baseIndex = baseIndex;
+  }
+
+  /** Returns the reply for a session's stored line, or undefined if it is in the round that is still open. */
+  resolve(line: string): string | undefined {
+    if (!line.startsWith(head)) return line;
+    const [index, position] = Array.from(line.slice(head.length).split('.'), (text) => Number.parseInt(text, 36));
+    if (index === this.#baseIndex + 1) return undefined;
+    if (index! < this.#log.firstIndex() || index! > this.#baseIndex) return messages.replyLost;
+    if (!this.#last || this.#last.index !== index) this.#last = this.#read(index!);
+    // A restored cluster has the session, but another log. Only the right entry has stored this line.
+    const reply = this.#last.record.includes(line) && this.#last.replies[position!];
+    return typeof reply === 'string' ? reply.slice(0, -1) : messages.replyLost;
+  }
+
+  #read(index: number) {
+    const record = Buffer.from(this.#log.entries(index, index, 1)[0]!.bytes);
+    const round = readRound(record);
+    const batches = round ? splitResults(round.results).slice(0, round.origins.length) : [];
+    return { index, record, replies: batches.flatMap(readResults).flatMap(({ replies }) => replies) };
+  }
+}
