@@ -31,3 +31,18 @@ it('a dead letter that is put back and fails again names its new source', () =>
     }
     expect(warnings).toEqual([expect.stringContaining('moved to "app/dead"')]);
   }));
+
+it("a group's lag omits the entries that were trimmed before it had read them", () =>
+  onOneNode(async ({ db }) => {
+    const lag = async () => (await db.command<{ lag: number }[]>('XINFO', 'GROUPS', 's'))[0]!.lag;
+    const read = (count: number) => db.command('XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', count, 'STREAMS', 's', '>');
+    for (let n = 0; n < 10; n++) await db.xadd('s', { n: `${n}` });
+    await db.command('XGROUP', 'CREATE', 's', 'g', 0);
+    await read(2);
+    await db.command('XTRIM', 's', 'MAXLEN', 3);
+    expect(await lag()).toBe(3);
+    await read(10);
+    expect(await lag()).toBe(0);
+    await db.xadd('s', { n: 'more' });
+    expect(await lag()).toBe(1);
+  }));
