@@ -6,6 +6,7 @@ import type { checkServerIdentity } from 'node:tls';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { argumentError, checkNames } from './db/arguments.js';
 import { type Addresses, type ConnectOptions, resolveCluster } from './db/connect.js';
+import { resendsAfterClose } from './ioredis-resubscription.js';
 import { loginOf } from './login.js';
 import { identityCheck, pemTexts, type TlsOptions } from './tls.js';
 
@@ -93,7 +94,8 @@ function resubscribeMs(this: unknown, attempt = 0): number {
  */
 function rejectUnanswered(this: unknown, attempt = 0): number {
   const options = optionsOfVersion5(this);
-  if (attempt === 1 && options) {
+  const resends = this ? resendsAfterClose(this) : false;
+  if (attempt === 1 && options && !resends) {
     const configuredRetries = options.maxRetriesPerRequest;
     options.maxRetriesPerRequest = 0;
     void Promise.resolve().then(() => (options.maxRetriesPerRequest = configuredRetries));

@@ -77,7 +77,9 @@ describe('one node', () => {
     ['ioredis-5', 'reset'],
     ['ioredis', 'announcement'],
     ['ioredis', 'reset'],
-  ])('the documented subscriber of %s keeps its subscription if the %s interrupts its reconnection', async (...args) => {
+    ['ioredis-5', 'write'],
+    ['ioredis', 'write'],
+  ])('a subscriber of %s stays subscribed, and sends no write twice, if its reconnection meets the %s', async (...args) => {
     const step = started(process.execPath, ['test/redis/failover/resubscribe.mjs', ...args], cluster.nodes);
     expect(await step('run')).toEqual({ isInterrupted: true, heard: 'hello' });
   });

@@ -34,8 +34,8 @@ async function counter(make, key) {
 /** The subscriber is a client of its own, because a command that fails would make it look for the leader. */
 async function counterAndSubscriber(make, key, version) {
   const [client, subscriber] = [await make(), await make()];
-  // Without the documented settings for subscribers, an announcement can end the process (resubscribe.mjs).
-  if (version === 'ioredis-5' && !subscriber.isCluster)
+  // Only `ioredisOptions` lets a subscriber resend its subscription by itself (resubscribe.mjs).
+  if (version === 'ioredis-5' && !subscriber.isCluster && !subscriber.options.sentinels)
     Object.assign(subscriber.options, await run('docs/reference/redis.md', 'resend', { ports }));
   let heard;
   const hear = (text) => (heard = text);
