@@ -90,16 +90,22 @@ it.each(['get', 'rpush'])('a fenced write is denied to a user without permission
   }));
 
 it.each([
-  ['Date', { at: [new Date(0)] }],
+  ['invalid Date', { at: [new Date(Number.NaN)] }],
   ['Map', new Map([[1, 2]])],
+  ['Buffer', { photo: Buffer.of(1) }],
   ['NaN', { balance: Number.NaN }],
   ['-Infinity', [{ toJSON: () => ({ low: Number.NEGATIVE_INFINITY }) }]],
-])('a client warns once that JSON does not preserve the type %s', (type, value) =>
+])('JSON views and caches refuse a value with the type %s, and take dates', (type, value) =>
   inCluster(async (cluster) => {
     const { db, warnings } = tapped(cluster);
-    await db.json.set('k', { at: new Date(0).toISOString(), empty: {}, none: null });
-    expect(warnings).toEqual([]);
-    await db.transaction((tx) => tx.space('p:').rpush('l', [value]));
-    await db.space('q:').set('k', value);
-    expect(warnings).toEqual([expect.stringContaining(`JSON does not preserve the ${type} `)]);
+    await db.json.set('k', { at: new Date(0), empty: {}, none: null });
+    for (const write of [
+      () => db.transaction((tx) => tx.space('p:').rpush('l', [value])),
+      () => db.space('q:').set('k', value),
+      () => db.json.xadd('s', { value }),
+      () => db.json.publish('c', value),
+      () => db.cache('c/', { ttlMs: 1_000 }).set('k', value),
+    ])
+      await expect(async () => write()).rejects.toThrow(`JSON does not preserve the ${type} `);
+    expect([await db.command('DBSIZE'), warnings.filter((text) => text.includes('JSON'))]).toEqual([1, []]);
   }));

@@ -22,14 +22,9 @@ export class Backend {
   readonly #flights = new Map<string, Flight>();
 
   constructor(group: BackendGroup, prefix: string, settings: Settings) {
-    const onLoss = (type: string) =>
-      this.remote.warn(
-        'json',
-        `stores JSON, which does not keep ${/NaN|Infinity/.test(type) ? '' : 'the type '}${type}; convert it, or for Map, Set and bytes pass encoding: 'msgpack'`,
-      );
     this.group = group;
     this.settings = settings;
-    this.encoding = settings.encoding === 'json' ? jsonEncoding(onLoss) : msgpackEncoding;
+    this.encoding = settings.encoding === 'json' ? jsonEncoding : msgpackEncoding;
     this.remote = new Remote(group.core, prefix, settings.timeoutMs, group.pending);
     this.copies = new Copies(this.remote, this.encoding, settings);
   }

@@ -3,7 +3,6 @@
  * shares its strings. A value whose objects would take too much memory stays text, and is parsed for each caller.
  */
 import { jsonCodec } from '../db/codecs.js';
-import { lostTypeIn } from '../db/lost-types.js';
 import { type Encoding, type Payload, sizeOfText } from './values.js';
 
 const codec = jsonCodec<unknown>();
@@ -17,15 +16,9 @@ const maxDepth = 64;
 /** A value is kept parsed only if it takes at most `maxGrowth` times the size of its text, plus `slackBytes`. */
 const [maxGrowth, slackBytes] = [4, 1_024];
 
-/** Creates the JSON encoding. It calls `onLoss` with the name of any type that JSON cannot preserve. */
-export const jsonEncoding = (onLoss: (type: string) => void): Encoding => ({
+export const jsonEncoding: Encoding = {
   mark: '=',
-  encode(value) {
-    const text = codec.encode(value) as string;
-    const type = lostTypeIn(value, text, false);
-    if (type) onLoss(type);
-    return `=${text}`;
-  },
+  encode: (value) => `=${codec.encode(value)}`,
   decode(stored, maxBytes) {
     const text = stored.toString('utf8', 1);
     const [value, textBytes] = [JSON.parse(text), sizeOfText(text)];
@@ -34,7 +27,7 @@ export const jsonEncoding = (onLoss: (type: string) => void): Encoding => ({
     const isCompact = bytes <= Math.min(maxGrowth * textBytes + slackBytes, maxBytes);
     return isCompact ? new ParsedPayload(value, bytes) : new TextPayload(text, textBytes + primitiveBytes);
   },
-});
+};
 
 class ParsedPayload implements Payload {
   readonly bytes: number;

@@ -1,5 +1,5 @@
 import type { CallOptions } from '../core/core.js';
-import { DistributedError } from '../core/errors.js';
+import { DistributedError, hasCode } from '../core/errors.js';
 import { checkInteger, checkOptions, checkString } from '../db/arguments.js';
 import type { Scope } from '../db/codecs.js';
 import { follow, isLargeString, type Update } from './follow.js';
@@ -18,19 +18,22 @@ export interface Mirror<T> extends ReadonlyMap<string, T> {
   readonly revision: number;
   /** Keys omitted from the mirror because their values cannot be decoded or exceed 1 MiB. */
   readonly errors: ReadonlyMap<string, Error>;
-  /** Aborts when the mirror stops receiving changes. The mirror keeps its last contents. */
+  /** Aborts when the mirror has ended. It keeps its last contents if it or its client was closed. */
   readonly signal: AbortSignal;
-  /** Resolves after the next change. Rejects with the reason of `signal` if the mirror ends first. */
+  /** Resolves after the next change. Rejects if the mirror ends first, or if its reads would throw. */
   changed(options?: ChangedOptions): Promise<void>;
   close(): void;
 }
 
-/** Opens a mirror. The options apply only to the initial load, so their signal does not end the mirror later. */
+const retryMs = 500;
+
+/** Opens a mirror. The signal applies only to the initial load, and does not end the mirror later. */
 export function mirror<T, In>(scope: Scope<T, In>, prefix: string, options: CallOptions = {}): Promise<Mirror<T>> {
   const fullPrefix = scope.prefix + checkString('prefix', prefix);
   checkOptions('mirror', options);
-  const map = new LiveMap(scope, fullPrefix);
-  return map.changed({ ...options, timeoutMs: options.timeoutMs ?? scope.core.timeoutMs }).then(
+  const timeoutMs = options.timeoutMs ?? scope.core.timeoutMs;
+  const map = new LiveMap(scope, fullPrefix, timeoutMs);
+  return map.changed({ ...options, timeoutMs }).then(
     () => map,
     (error) => {
       map.close();
@@ -54,16 +57,40 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
   #revision = -1;
   /** The mirror's revision when its contents last changed. */
   #changedAt = -1;
+  /** Why the cluster refuses to update the mirror, and the time from which reads throw that. */
+  #refusal: { readonly error: DistributedError; readonly throwsFromMs: number } | undefined;
 
-  constructor(scope: Scope<T, In>, prefix: string) {
+  static {
+    for (const name of ['get', 'has', 'keys', 'values', 'entries', 'forEach', Symbol.iterator] as const) {
+      const read = Map.prototype[name];
+      function checkedRead(this: LiveMap<unknown, unknown>, ...args: unknown[]): unknown {
+        if (this.#staleError) throw this.#staleError;
+        return Reflect.apply(read, this, args);
+      }
+      Object.defineProperty(LiveMap.prototype, name, { value: checkedRead, writable: true, configurable: true });
+    }
+  }
+
+  constructor(scope: Scope<T, In>, prefix: string, timeoutMs: number) {
     super();
     this.#scope = scope;
     this.#cancellation = new Wait(scope.core, { timeoutMs: Number.POSITIVE_INFINITY }, () =>
       unreachable(scope.core, 'the mirror ended'),
     );
-    this.#follow(prefix)
+    this.#follow(prefix, timeoutMs)
       .catch((error) => this.#cancellation.abort(error))
       .finally(() => this.#notify());
+  }
+
+  /** The error of a read, if the contents are no longer updated although nobody has closed the mirror. */
+  get #staleError(): unknown {
+    if (this.signal.aborted && !hasCode(this.signal.reason, 'closed')) return this.signal.reason;
+    return this.#refusal && this.#scope.core.now() >= this.#refusal.throwsFromMs ? this.#refusal.error : undefined;
+  }
+
+  override get size(): number {
+    if (this.#staleError) throw this.#staleError;
+    return super.size;
   }
 
   get revision(): number {
@@ -104,7 +131,8 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
       let listener = (): void => {};
       await new Promise<void>((resolve) => {
         listener = () => {
-          if (this.#changedAt > (after ?? -1) || wait.signal.aborted || this.signal.aborted) resolve();
+          if (this.#changedAt > (after ?? -1) || wait.signal.aborted || this.signal.aborted || this.#staleError)
+            resolve();
         };
         this.#listeners.add(listener);
         wait.signal.addEventListener('abort', listener);
@@ -112,6 +140,7 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
       this.#listeners.delete(listener);
       wait.signal.throwIfAborted();
       this.signal.throwIfAborted();
+      if (this.#staleError) throw this.#staleError;
     });
   }
 
@@ -119,16 +148,28 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
     this.#cancellation.abort(new DistributedError('closed', 'the mirror was closed'));
   }
 
-  async #follow(prefix: string): Promise<void> {
-    for await (const update of follow(this.#scope.core, prefix, this.#cancellation)) {
-      this.signal.throwIfAborted();
-      this.#apply(update);
+  /** After a refusal, such as `denied`, it loads the keys again until that succeeds. Only the first load may fail. */
+  async #follow(prefix: string, timeoutMs: number): Promise<void> {
+    const { core } = this.#scope;
+    for (;;) {
+      try {
+        for await (const update of follow(core, prefix, this.#cancellation)) {
+          this.signal.throwIfAborted();
+          this.#apply(update);
+        }
+      } catch (error) {
+        if (this.signal.aborted || this.#revision < 0 || !(error instanceof DistributedError)) throw error;
+        this.#refusal = { error, throwsFromMs: this.#refusal?.throwsFromMs ?? core.now() + timeoutMs };
+        if (this.#staleError) this.#notify();
+        await new Promise<void>((resolve) => core.after(retryMs, resolve));
+      }
     }
   }
 
   /** Applies an update synchronously, so that no code sees it half applied. */
   #apply({ isState, changes, revision }: Update): void {
     let isChanged = isState;
+    this.#refusal = undefined;
     if (isState) this.#clearState();
     for (const change of changes) {
       const key = change.key.slice(this.#scope.prefix.length);

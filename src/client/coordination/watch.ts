@@ -1,5 +1,6 @@
 import { checkInteger, checkOptions, checkString } from '../db/arguments.js';
-import type { Scope } from '../db/codecs.js';
+import { decodeOrSkip, type Scope } from '../db/codecs.js';
+import { isSet } from '../db/keys.js';
 import type { Change } from './feed.js';
 import { follow } from './follow.js';
 import { isLockKey } from './keys.js';
@@ -8,6 +9,8 @@ import { endlessIterator } from './wait.js';
 export interface WatchOptions {
   /** Leaves out the present state, and begins with the changes after this revision. */
   readonly after?: number | undefined;
+  /** Skips a value that cannot be decoded, with a warning, instead of ending the iteration with `bad-value`. */
+  readonly skipInvalid?: boolean | undefined;
   /** Ends the iteration with the code `cancelled`. */
   readonly signal?: AbortSignal | undefined;
   /** How long to wait for a cluster that the client has never reached. Default: the client's `timeoutMs`. */
@@ -35,13 +38,16 @@ export function watch<T, In>(
   options: WatchOptions = {},
 ): AsyncIterableIterator<WatchEvent<T>> {
   const fullPrefix = scope.prefix + checkString('prefix', prefix);
-  checkOptions('watch', options, 'after');
+  checkOptions('watch', options, 'after', 'skipInvalid');
+  const skipsInvalid = isSet('skipInvalid', options.skipInvalid);
+  const isSkipped = ({ type, key, value }: Change): boolean =>
+    isLockKey(key) || (skipsInvalid && type === 'set' && !decodeOrSkip(scope, value!, key, true));
   const { after } = options;
   if (after !== undefined) checkInteger('after', after, 0);
   return endlessIterator(scope.core, options, async function* (wait) {
     let isInitialSnapshot = after === undefined;
     for await (const update of follow(scope.core, fullPrefix, wait, { after, triesAllNodes: true })) {
-      const changes = update.changes.filter(({ key }) => !isLockKey(key));
+      const changes = update.changes.filter((change) => !isSkipped(change));
       if (update.isState) changes.sort((a, b) => a.revision - b.revision);
       // If keys follow, the reset has revision 0: a watch resumed from the snapshot's revision would miss them.
       if (update.isState && !isInitialSnapshot)
@@ -63,11 +69,12 @@ const reset = (revision: number, isLast: boolean): WatchEvent<never> => ({
   isLast,
 });
 
-function eventOf<T, In>({ prefix, codec }: Scope<T, In>, change: Change, isLast: boolean): WatchEvent<T> {
+function eventOf<T, In>(scope: Scope<T, In>, change: Change, isLast: boolean): WatchEvent<T> {
   const { type, revision } = change;
   if (type === 'flush') return reset(revision, isLast);
-  const key = change.key.slice(prefix.length);
-  if (type === 'set') return { type, key, value: codec.decode(change.value!, change.key), revision, isLast };
+  const key = change.key.slice(scope.prefix.length);
+  if (type === 'set')
+    return { type, key, value: decodeOrSkip(scope, change.value!, change.key)!.value, revision, isLast };
   if (type === 'modify') return { type, key, value: undefined, valueType: String(change.value), revision, isLast };
   return { type, key, value: undefined, revision, isLast };
 }

@@ -25,7 +25,7 @@ export function lostTypeIn(root: unknown, text: string, countsDates: boolean): s
 /** Visits what JSON stores, after any `toJSON`. */
 function search(given: unknown, name: string, countsDates: boolean): string | undefined {
   if (typeof given !== 'object' || given === null) return lostNumberOf(given);
-  if (countsDates && isDate(given)) return 'Date';
+  if (isDate(given) && (countsDates || Number.isNaN(given.getTime()))) return countsDates ? 'Date' : 'invalid Date';
   if (Buffer.isBuffer(given)) return 'Buffer';
   const value: unknown = 'toJSON' in given && typeof given.toJSON === 'function' ? given.toJSON(name) : given;
   if (typeof value !== 'object' || value === null) return lostNumberOf(value);

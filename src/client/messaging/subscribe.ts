@@ -6,7 +6,7 @@ import { onAbort } from '../core/abort.js';
 import type { CallOptions, Core } from '../core/core.js';
 import { DistributedError, hasCode } from '../core/errors.js';
 import { argumentError, checkOptions, checkString } from '../db/arguments.js';
-import type { Scope } from '../db/codecs.js';
+import { decodeOrSkip, type Scope } from '../db/codecs.js';
 import { isSet } from '../db/keys.js';
 import { type Listener, Subscriber } from './subscriber.js';
 
@@ -169,23 +169,8 @@ async function* messagesOf<T, In>(scope: Scope<T, In>, inbox: Inbox, skipsInvali
   }
 }
 
-function decode<T, In>(
-  { core, prefix, codec }: Scope<T, In>,
-  item: InboxItem,
-  skipsInvalid: boolean,
-): Message<T> | undefined {
+function decode<T, In>(scope: Scope<T, In>, item: InboxItem, skipsInvalid: boolean): Message<T> | undefined {
   if (!('bytes' in item)) return item;
-  try {
-    return {
-      type: 'message',
-      channel: item.channel.slice(prefix.length),
-      value: codec.decode(item.bytes, item.channel),
-    };
-  } catch (error) {
-    const { message, cause } = error as Error;
-    if (!skipsInvalid)
-      throw new DistributedError('bad-value', `${message}; to skip such messages, pass skipInvalid: true`, { cause });
-    core.warn(`a subscription has skipped a message: ${message}`, 'invalid message');
-    return undefined;
-  }
+  const decoded = decodeOrSkip(scope, item.bytes, item.channel, skipsInvalid);
+  return decoded && { type: 'message', channel: item.channel.slice(scope.prefix.length), value: decoded.value };
 }

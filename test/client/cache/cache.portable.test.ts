@@ -58,7 +58,7 @@ describe('values', () => {
       }
     }));
 
-  it('a value that JSON cannot preserve causes one warning, and MessagePack preserves it', () =>
+  it('a value that JSON cannot preserve is refused, and MessagePack preserves it', () =>
     inCluster(async (cluster) => {
       const packed = app(cluster, { encoding: 'msgpack' });
       const lossy = [
@@ -69,11 +69,10 @@ describe('values', () => {
         Float64Array.of(1),
       ];
       for (const inner of lossy) {
-        const { cache, warnings } = app(cluster);
+        const { cache } = app(cluster);
         await cache.set('k', { empty: {}, date: new Date() });
-        for (const key of ['k', 'j']) await cache.set(key, { inner });
-        const warning = expect.stringMatching(`type ${inner.constructor.name}; .*'msgpack'`);
-        expect(warnings.filter((text) => text.includes('JSON'))).toEqual([warning]);
+        expect(() => cache.set('k', { inner })).toThrow(`the ${inner.constructor.name} in`);
+        await expect(cache.getOrSet('j', () => ({ inner }))).rejects.toThrow(TypeError);
       }
       const value = { lossy, others: [new Date(-5), 1n, -(2n ** 90n), 2 ** 53, 0.1, undefined, new Map(), {}, /a/g] };
       for (let call = 0; call < 4; call++) {
@@ -86,7 +85,7 @@ describe('values', () => {
       expect(() => packed.cache.set('k', Object.assign(value, { value }))).toThrow(/circular/);
     }));
 
-  it('a value of an unusual type is preserved, refused or reported, but never silently changed', () =>
+  it('a value of an unusual type is preserved or refused, but never silently changed', () =>
     inCluster(async (cluster) => {
       const [json, { cache }] = [app(cluster), app(cluster, { encoding: 'msgpack' })];
       const texts = [-0, `\ufeff${'x'.repeat(300)}`, { '\ud800': `\udc00${'x'.repeat(300)}` }];
@@ -99,8 +98,7 @@ describe('values', () => {
         expect(() => cache.set('k', { opaque })).toThrow(opaque.constructor.name);
       const page = { query: new URLSearchParams('a=1'), rows: [1] };
       Object.assign(page.rows, { page });
-      await json.cache.set('k', page);
-      expect(json.warnings[0]).toContain('URLSearchParams');
+      expect(() => json.cache.set('k', page)).toThrow('URLSearchParams');
     }));
 
   it('the Keyv iterator also yields values that are too large for a listing reply', () =>

@@ -2,6 +2,7 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it, vi } from 'vitest';
 import { type ConsumeOptions, type Db, DistributedError } from '../../../src/client/client.js';
+import { retryOwner, Scan } from '../../../src/client/messaging/repeats.js';
 import type { SimCluster, SimHost } from '../../../src/sim/sim.js';
 import { collect, inCluster, isolate, tapped, track } from '../coordination/support.js';
 import { ack, add, asUser, onOneNode, pendingCount, runLoops } from './support.js';
@@ -318,3 +319,25 @@ it.each(['-xclaim', '-xpending', '-xclaim -xpending'])('a user with the rules %s
     await cluster.until(() => [0, 1, 2].every((n) => runs.filter((run) => run === n).length >= 4), 10_000);
     expect(end.isSettled).toBe(false);
   }));
+
+it('a pass over jobs in their backoff reads each planned retry only a few times, and plans none twice', () => {
+  const scan = new Scan({
+    claimAfterMs: 3e6,
+    maxDeliveries: undefined,
+    backoff: { delayMs: 60_000, maxDelayMs: 60_000 },
+  });
+  let reads = 0;
+  scan.expected = new Proxy(scan.expected, {
+    get(target, name) {
+      // Moving elements is a copy of memory.
+      if (name === 'splice' || name === 'shift') return Array.prototype[name].bind(target);
+      reads++;
+      return Reflect.get(target, name);
+    },
+  });
+  const page = Array.from({ length: 2_000 }, (_, n) => ({ id: `${n}-0`, owner: retryOwner, idleMs: n, deliveries: 1 }));
+  for (const nowMs of [0, 10]) scan.record(page, nowMs, nowMs);
+  expect(reads).toBeLessThan(20 * page.length);
+  const times = scan.expected.map(({ seenMs }) => seenMs);
+  expect([times.length, times]).toEqual([page.length, times.toSorted((a, b) => b - a)]);
+});

@@ -316,3 +316,9 @@ describe('dead letters', () => {
       expect(await db.xlen('dead')).toBe(1);
     }));
 });
+
+it('refuses a handler that expects a callback, whose job it would acknowledge too early', () =>
+  onOneNode(async ({ db }) => {
+    const handler = (_job: unknown, done?: () => void) => done?.();
+    expect(() => db.work('s', { group: 'g' }, handler)).toThrow('takes only the job');
+  }));
