@@ -61,7 +61,7 @@ class LoadProcess {
       this.#child.on('message', (message: Message) => {
         if ('error' in message) reject(new Error(message.error));
       });
-      this.#child.once('exit', (code) => reject(new Error(`the load generator ended (${code})`)));
+      this.#child.once('exit', (code, signal) => reject(new Error(`the load generator ended (${signal ?? code})`)));
     });
     const waitForMessage = (kind: string): Promise<Message> =>
       new Promise((resolve) => {

@@ -77,7 +77,7 @@ export class Program {
         });
       }
       this.#child.once('error', ({ message }) => resolve(message));
-      this.#child.once('close', (code) => resolve(`it ended (${code})`));
+      this.#child.once('close', (code, signal) => resolve(`it ended (${signal ?? code})`));
       timer = setTimeout(() => resolve('it was not ready in time'), START_MS);
     });
     clearTimeout(timer);

@@ -92,15 +92,19 @@ export class Worker {
 
   ask<T>(request: Request): Promise<T> {
     return new Promise((resolve, reject) => {
-      const onExit = (code: number | null) =>
-        reject(new Error(`bench store: the ${this.kind} process ended (${code})`));
+      const onExit = (): void => {
+        const { signalCode, exitCode } = this.#child;
+        reject(new Error(`bench store: the ${this.kind} process ended (${signalCode ?? exitCode})`));
+      };
+      if (this.#child.signalCode !== null || this.#child.exitCode !== null) onExit();
       this.#child.once('exit', onExit);
       this.#child.once('message', (answer: { result?: T; error?: string }) => {
         this.#child.off('exit', onExit);
         if (answer.error === undefined) resolve(answer.result as T);
         else reject(new Error(answer.error));
       });
-      this.#child.send(request);
+      // Sending fails only if the child has ended, which `onExit` reports.
+      this.#child.send(request, () => {});
     });
   }
 

@@ -17,6 +17,7 @@ import { type Login, useLogin } from '../client/login.js';
 import { defaultTls, setNodeTlsLookup, type TlsOptions, useTls } from '../client/tls.js';
 import { databasesOf } from '../client/url.js';
 import { mayBeLocked } from '../env/locks/directory-lock.js';
+import { hasInterfaceAddress } from '../env/real-network.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import { CliError, printNotice } from '../terminal/report.js';
 import { flag } from './flag.js';
@@ -132,6 +133,13 @@ const admissionTimeoutMs = 2_000;
 
 const isLocalHost = (host: string): boolean => isLoopback(host) || isWildcard(host);
 
+/** The address at which a node on this wildcard is reached. `::` includes IPv4, which a machine may lack. */
+function loopbackFor(wildcard: string): string {
+  return wildcard.includes(':') && !hasInterfaceAddress(defaultAddress.host) && hasInterfaceAddress('::1')
+    ? '::1'
+    : defaultAddress.host;
+}
+
 /** The running nodes whose data directory this process may read. A killed node leaves its admin file behind. */
 export async function localNodes(): Promise<{ readonly address: Address; readonly dataDir: string }[]> {
   const nodes = [];
@@ -139,7 +147,7 @@ export async function localNodes(): Promise<{ readonly address: Address; readonl
     const [file] = readAdmin(dataDir);
     if (!file || !(await mayBeLocked(dataDir))) continue;
     const { host, port } = parseAddress(file.address);
-    nodes.push({ address: { host: isWildcard(host) ? defaultAddress.host : host, port }, dataDir });
+    nodes.push({ address: { host: isWildcard(host) ? loopbackFor(host) : host, port }, dataDir });
   }
   return nodes;
 }

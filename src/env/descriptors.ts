@@ -1,8 +1,25 @@
 /** Limits the number of clients of a node, so that it always has file descriptors for its own files. */
 import { readFileSync } from 'node:fs';
 
-/** Descriptors that a node reserves for its log, its peers, and the clients that it refuses because it is busy. */
-const reservedDescriptors = 64;
+/** The most descriptors that each part of a node holds. A part that sets such a limit takes it from here. */
+export const descriptors = {
+  /** Connections above the limit that wait for their refusal, on `--port` and on `--rest-port`. */
+  refusedClients: 16,
+  refusedHttpClients: 16,
+  /** Connections to `--http-port`. */
+  probes: 16,
+  segmentsForReading: 8,
+  /** The lock, the votes, the current and next segment, snapshots in each direction, a backup, temporary files. */
+  otherFiles: 16,
+  /** Two links to each of six members, and requests to them. */
+  peers: 18,
+  /** Three listeners, and a connection that each has just accepted. */
+  listeners: 6,
+  /** Node.js takes about 20, and 4 for each thread: four for scripts, one for probes, one for an embedded node. */
+  runtime: 48,
+} as const;
+
+const reservedDescriptors = Object.values(descriptors).reduce<number>((sum, count) => sum + count, 0);
 
 interface ConnectionLimit {
   readonly maxConnections: number;

@@ -79,7 +79,10 @@ function hostPort(host: string, port: number): string {
 function isOwnAddress(host: string): boolean {
   // Strip the brackets of an IPv6 address, and the interface suffix of a link-local address.
   const address = host.replace(/^\[|(%.*)?\]$/g, '');
-  if (address.startsWith('127.') || address === '::1') return true;
+  return address.startsWith('127.') || address === '::1' || hasInterfaceAddress(address);
+}
+
+export function hasInterfaceAddress(address: string): boolean {
   try {
     return Object.values(networkInterfaces()).some((list) => list?.some((own) => own.address === address));
   } catch {

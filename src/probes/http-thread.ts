@@ -2,14 +2,13 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';
+import { descriptors } from '../env/descriptors.js';
 import { bindAddress } from '../env/real-network.js';
 import { realClock, realTimers } from '../env/real-time.js';
 import { contentType, exposition } from './exposition.js';
 import type { Answer, FromListener, ListenerData, ToListener } from './messages.js';
 import { NodeLink } from './node-link.js';
 
-/** The connection limit is low, because each connection uses a file descriptor reserved for the node's log. */
-const maxConnections = 16;
 /** Limit on pending requests per connection. Node.js keeps reading while they wait, and each takes memory. */
 const maxUnanswered = 16;
 
@@ -56,7 +55,7 @@ const server = createServer(async (request, response) => {
 const sockets = new Set<Socket>();
 server.on('connection', (socket) => {
   sockets.add(socket.once('close', () => sockets.delete(socket)));
-  if (sockets.size <= maxConnections) return;
+  if (sockets.size <= descriptors.probes) return;
   const [oldest] = sockets;
   sockets.delete(oldest!.destroy());
 });

@@ -12,6 +12,7 @@
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { requestBytesOf } from '../commands/limits.js';
+import { descriptors } from '../env/descriptors.js';
 import { ListenError, type Listener, type Socket, type Timer } from '../env/env.js';
 import { NodeError, type NodeRuntime } from '../server/main.js';
 import { readBody } from './body.js';
@@ -32,8 +33,6 @@ import { answer } from './responses.js';
 import { Session } from './session.js';
 
 const methods = ['GET', 'POST', 'PUT', 'HEAD'];
-/** How many connections above the node's limit may wait for an error response. Further ones are closed at once. */
-const maxExcess = 16;
 
 export class RestServer {
   readonly #runtime: NodeRuntime;
@@ -77,7 +76,7 @@ export class RestServer {
     const { env, node } = this.#runtime;
     this.#pacer.onAccept();
     const isAdmitted = node.connections.admitExternal();
-    if (!isAdmitted && this.#excessClients.size >= maxExcess) return void socket.destroy();
+    if (!isAdmitted && this.#excessClients.size >= descriptors.refusedHttpClients) return void socket.destroy();
     const client = new HttpConnection(socket, env.network.tls, node.connections.memory, this.#pacer);
     if (!isAdmitted) this.#excessClients.add(client);
     if (this.#clients.add(client).size === 1) this.#ticker = env.timers.every(1_000, () => this.#tick());

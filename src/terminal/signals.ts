@@ -4,8 +4,8 @@
  *
  * SIGHUP means that the terminal has closed. A program that was started with nohup must continue. nohup makes the
  * system ignore SIGHUP, but Node.js resets that before this code runs. So the program looks at its streams instead: if
- * it has a controlling terminal, but none of its standard streams is a terminal, nohup has redirected them, and it
- * ignores SIGHUP. A process without a controlling terminal gets SIGHUP only from `kill`, and stops.
+ * it has a controlling terminal, but none of the streams that nohup redirects is a terminal, it ignores SIGHUP. A
+ * process without a controlling terminal gets SIGHUP only from `kill`, and stops.
  */
 import { closeSync, openSync } from 'node:fs';
 import { isatty } from 'node:tty';
@@ -16,7 +16,9 @@ import { isatty } from 'node:tty';
  */
 const repeatMs = 1_000;
 
-const outlivesTerminal = ![0, 1, 2].some(isatty) && isControlledByTerminal();
+/** The nohup of macOS and the BSDs leaves the standard input as it is. */
+const redirectedStreams = process.platform === 'linux' ? [0, 1, 2] : [1, 2];
+const outlivesTerminal = !redirectedStreams.some(isatty) && isControlledByTerminal();
 export const stopSignals = ['SIGINT', 'SIGTERM', ...(outlivesTerminal ? [] : (['SIGHUP'] as const))] as const;
 
 function isControlledByTerminal(): boolean {

@@ -333,9 +333,13 @@ export class Supervisor {
 }
 
 function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     const server = createServer();
-    server.once('error', () => resolve(false));
+    server.once('error', ({ code, message }: NodeJS.ErrnoException) => {
+      const remedy = code === 'EADDRNOTAVAIL' ? `give the loopback interface ${upHost}` : 'choose others with --ports';
+      if (code === 'EADDRINUSE') resolve(false);
+      else reject(new CliError(`cannot open port ${port} (${message}); ${remedy}`));
+    });
     server.listen({ port, host: upHost, exclusive: true }, () => server.close(() => resolve(true)));
   });
 }

@@ -2,7 +2,9 @@
  * Reads old entries back from the segments. One read fetches neighbouring entries, and each entry is returned only
  * after its CRC was verified.
  */
+
 import { assert } from '../../base/assert.js';
+import { descriptors } from '../../env/descriptors.js';
 import type { DiskFile } from '../../env/env.js';
 import type { Entry } from '../../raft/types.js';
 import { corrupt, type DataDir, join } from '../files.js';
@@ -10,8 +12,6 @@ import { verifyRecord } from '../record.js';
 import type { EntryTable } from './entry-table.js';
 import { segmentName } from './segment.js';
 
-/** Number of segments that stay open for reading. */
-const OPEN_FILES = 8;
 /**
  * The largest gap in bytes that one read spans. Records of neighbouring batches are separated by padding and a header,
  * which take less than this.
@@ -95,7 +95,7 @@ export class EntryReader {
     const file = this.#files.get(segment) ?? this.#dataDir.disk.open(this.#path(segment));
     this.#files.delete(segment);
     this.#files.set(segment, file);
-    if (this.#files.size > OPEN_FILES) {
+    if (this.#files.size > descriptors.segmentsForReading) {
       const [oldestSegment, oldestFile] = this.#files.entries().next().value!;
       this.#files.delete(oldestSegment);
       oldestFile.close();
