@@ -5,7 +5,7 @@
  * The stored line begins like any `lost`, which is what an older leader sends to the client. Its numbers are in base
  * 36, so that it fits the 63 bytes that a session always keeps.
  */
-import type { Reply } from '../commands/replies/reply.js';
+import { type Reply, Status } from '../commands/replies/reply.js';
 import { messages } from '../protocol/commands.js';
 import { lostHead } from '../protocol/lost-delivery.js';
 import type { ReplicaApi } from '../replica/api.js';
@@ -39,6 +39,7 @@ export class LoggedReplies {
     if (!this.#last || this.#last.index !== index) this.#last = this.#read(index!);
     // A restored cluster has the session, but another log. Only the right entry has stored this line.
     const reply = this.#last.record.includes(line) && this.#last.replies[position!];
+    if (reply instanceof Status) return reply.text;
     return typeof reply === 'string' ? reply.slice(0, -1) : messages.replyLost;
   }
 
