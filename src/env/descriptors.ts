@@ -17,6 +17,8 @@ export const descriptors = {
   listeners: 6,
   /** Node.js takes about 20, and 4 for each thread: four for scripts, one for probes, one for an embedded node. */
   runtime: 48,
+  /** The modules that one starting thread reads at once: 66 with Node.js 20. */
+  modules: 80,
 } as const;
 
 const reservedDescriptors = Object.values(descriptors).reduce<number>((sum, count) => sum + count, 0);

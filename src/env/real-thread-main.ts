@@ -7,6 +7,7 @@ import { collectGarbage, residentBytes } from './memory.js';
 import type { ThreadData } from './real-threads.js';
 
 const { module, name, heapMb, stackMb, memoryBytes, id, largeOwner } = workerData as ThreadData;
+Atomics.wait((workerData as { mayLoad: Int32Array }).mayLoad, 0, 0);
 const run = ((await import(module)) as Record<string, ThreadTask<unknown, unknown>['run']>)[name]!;
 
 /**

@@ -9,6 +9,9 @@ import type { Thread, ThreadEnd, ThreadResult, Threads, ThreadTask } from './env
 import { watchInstallation } from './installation.js';
 import { memoryOfProcess } from './memory.js';
 
+/** Threads load their modules in turn, because Node.js opens dozens of files at once for that (descriptors.ts). */
+let loading: Promise<unknown> = Promise.resolve();
+
 export interface ThreadData {
   readonly module: string;
   readonly name: string;
@@ -88,8 +91,9 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   #start(): Worker {
     const { heapMb, stackMb, memoryBytes } = this.#data;
     const maxYoungGenerationSizeMb = Math.min(maxYoungMb, Math.ceil((youngShare * memoryBytes) / 1024 ** 2));
+    const mayLoad = new Int32Array(new SharedArrayBuffer(4));
     const worker = new Worker(new URL('./real-thread-main.js', import.meta.url), {
-      workerData: this.#data,
+      workerData: { ...this.#data, mayLoad },
       // The flags of a program that embeds a node, such as --import and --input-type, are not meant for this thread.
       execArgv: [],
       resourceLimits: {
@@ -104,6 +108,12 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
       else this.#finish(message);
     });
     worker.on('error', (error) => this.#fail(worker, error));
+    const hasLoaded = new Promise((resolve) => worker.once('message', resolve).once('exit', resolve));
+    loading = loading.then(() => {
+      Atomics.store(mayLoad, 0, 1);
+      Atomics.notify(mayLoad, 0);
+      return hasLoaded;
+    });
     return worker;
   }
 

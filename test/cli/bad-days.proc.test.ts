@@ -37,11 +37,11 @@ it('a node with too many connections on all its ports still has descriptors for 
   const ports = [await freePort(), await freePort(), await freePort()];
   const flags = ['--port', '--rest-port', '--http-port'].flatMap((flag, at) => [flag, `${ports[at]}`]);
   const node = await startNode([...flags, '--data-dir', folder()], ['sh', '-c', 'ulimit -n 256 && exec "$0" "$@"']);
-  const client = await LineClient.connect(ports[0]!, hangMs);
+  const clients = await Promise.all([1, 2, 3, 4].map(() => LineClient.connect(ports[0]!, hangMs)));
   const sockets: Socket[] = [];
   onTestFinished(() => {
     for (const socket of sockets) socket.destroy();
-    client.close();
+    for (const client of clients) client.close();
   });
   const crowd = async (port: number, count: number): Promise<void> => {
     for (let n = 0; n < count; n++) {
@@ -52,8 +52,9 @@ it('a node with too many connections on all its ports still has descriptors for 
   await crowd(ports[0]!, 256);
   for (let round = 0; round < 3; round++) {
     for (const port of ports) await crowd(port, 20);
-    expect(await client.ask('EVAL "for i=1,3e6 do end return 1" 0')).toBe('(integer) 1');
-    for (let n = 0; n < 30; n++) expect(await client.ask(`SET k ${'v'.repeat(1_000_000)}`)).toBe('OK');
+    const scripts = clients.map((client) => client.ask('EVAL "for i=1,3e6 do end return 1" 0'));
+    expect(await Promise.all(scripts)).toEqual(Array(4).fill('(integer) 1'));
+    for (let n = 0; n < 30; n++) expect(await clients[0]!.ask(`SET k ${'v'.repeat(1_000_000)}`)).toBe('OK');
   }
   expect(node.stderr).not.toContain('EMFILE');
 });

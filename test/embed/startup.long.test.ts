@@ -51,7 +51,7 @@ describe('the limits of an embedded node', () => {
       console.log(checkedOptions({ dataDir: 'data' }, () => {}).maxConnections);`;
     const script = 'ulimit -n 256 && exec "$0" --input-type=module -e "$1"';
     const { stdout } = await promisify(execFile)('sh', ['-c', script, process.execPath, code], { cwd: root });
-    expect(Number(stdout)).toBe(112);
+    expect(Number(stdout)).toBe(32);
   });
 });
 

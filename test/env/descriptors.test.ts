@@ -6,7 +6,7 @@ const limits = (soft: string) =>
 
 describe('the connection limit', () => {
   it('leaves file descriptors for the node itself', () => {
-    expect(connectionLimit(10_000, limits('1024'))).toEqual({ maxConnections: 880, maxFiles: 1024 });
+    expect(connectionLimit(10_000, limits('1024'))).toEqual({ maxConnections: 800, maxFiles: 1024 });
     expect(connectionLimit(10_000, limits('64'))).toEqual({ maxConnections: 1, maxFiles: 64 });
   });
 
