@@ -146,6 +146,8 @@ export class FakeNode {
         return 'PONG';
       case 'QUIT':
         return 'OK';
+      case 'HELP':
+        return '["PING [text]"]';
       case 'MEMBERS':
         return JSON.stringify(this.members.map((m, i) => ({ id: i + 1, address: m.address, voter: true })));
       case 'STATUS':

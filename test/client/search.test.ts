@@ -21,6 +21,7 @@ async function search(delayMs: number, login?: { user: string; password: string 
   const wire: Wire = {
     address,
     heardMs: 0,
+    takesLogin: true,
     on,
     send: () => setTimeout(answer, delayMs),
     pause() {},

@@ -68,7 +68,7 @@ it('recognises db.cache values, but not ordinary strings that only resemble them
     const value = cachedValue({ text, isCut, ttlMs }, isInCache);
     return value && `${value.format} ${value.text}`;
   };
-  const json = String(jsonEncoding(() => {}).encode({ a: 1 }));
+  const json = String(jsonEncoding.encode({ a: 1 }));
   const packed = textOf(msgpackEncoding.encode({ a: 1 }) as Buffer);
   expect([shown(json, false), shown(packed, false)]).toEqual(['JSON {"a":1}', `MessagePack ${packed.slice(1)}`]);
   expect(shown('={"a":', false, 1_000, true)).toBe('JSON {"a":');

@@ -138,7 +138,7 @@ describe('a watch', () => {
       await redis(cluster, 'ACL SETUSER app resetkeys ~a/*');
       for (const value of ['1', '2']) await db.set('a/k', value);
       await cluster.sleep(2_000);
-      expect([b!.end.error, mirror.signal.reason]).toMatchObject([{ code: 'denied' }, { code: 'denied' }]);
+      expect([b!.end.error, mirror.signal.aborted]).toMatchObject([{ code: 'denied' }, false]);
       expect(brief(a!.items)).toEqual(['set a/k 1', 'set a/k 2']);
     }, one));
 

@@ -1,6 +1,7 @@
 /**
- * Interrupts the reconnection of a subscriber with `ioredisOptions`: `node resubscribe.mjs VERSION INTERRUPTION PORT`. It is a
- * program of its own, because ioredis 5 can end it with an unhandled rejection.
+ * Interrupts the reconnection of a subscriber with `ioredisOptions`:
+ * `node resubscribe.mjs VERSION INTERRUPTION PORT`. It is a program of its own, because ioredis 5 can end it with an
+ * unhandled rejection.
  */
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
