@@ -82,5 +82,6 @@ export const reasons = {
   gone: 'deleted or expired during the import',
   replaced: 'replaced during the import',
   denied: 'that the Redis user may not read',
+  consulLock: 'of a Consul lock or semaphore, whose session cannot be copied',
   lease: 'with a lease: the file does not say when it ends',
 } as const;

@@ -3,9 +3,11 @@ import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from 'vitest';
 import { etcdKeys, fileKeys, jsonLines } from '../../src/transfer/files.js';
 import { reasons } from '../../src/transfer/source.js';
+import { savedForms } from '../support/saved-forms.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'distributed-import-'));
 // A read stream closes its file asynchronously, and Windows cannot remove the directory before that.
@@ -179,5 +181,58 @@ describe('the output of etcdctl', () => {
     await expect(read(output.slice(0, output.indexOf(']')), etcdKeys)).rejects.toThrow(/cut short/);
     await expect(read(output.replace('"count"', '"more":true,"count"'), etcdKeys)).rejects.toThrow(/--limit/);
     await expect(read(output)).rejects.toThrow(/pass --etcd/);
+  });
+});
+
+describe('the output of consul kv export', () => {
+  const entry = (key: string, value: string, flags = '0', more = '') =>
+    `\t{\n\t\t"key": "${key}",\n\t\t"flags": ${flags},\n\t\t"value": "${value}"${more}\n\t}`;
+  const exported = (...entries: string[]) => `[\n${entries.join(',\n')}\n]\n`;
+  const file = exported(entry('app/', ''), entry('app/Zoë\\u003c', 'eyJhIjoxfQ=='), entry('app/logo', '/wA='));
+  const items = [
+    { key: 'app/', value: '' },
+    { key: 'app/Zo\xc3\xab<', value: '{"a":1}' },
+    { key: 'app/logo', value: '\xff\x00' },
+  ];
+  const problems: string[] = [];
+  const options = { reportProblem: (...texts: string[]) => void problems.push(texts.join(': ')) };
+  const reader = (path: string) => fileKeys(path, options);
+
+  it.each<readonly [string, Buffer]>([
+    ...Object.entries(savedForms).map(([name, save]) => [name, save(file)] as const),
+    ['gzip', gzipSync(file)],
+    [
+      "jq -c '.[]'",
+      Buffer.from(
+        JSON.parse(file)
+          .map((one: object) => `${JSON.stringify(one)}\n`)
+          .join(''),
+      ),
+    ],
+    ['two exports in one file', Buffer.from(`[]\n${file}`)],
+  ])('is decoded as %s', async (_, content) => {
+    expect([await read(content, reader), problems]).toEqual([items, []]);
+  });
+
+  it('has its locks skipped, and other flags reported', async () => {
+    const flagged = ['3304740253564472344', '16210313421097356768', '42', '43'].map((flags) =>
+      entry(flags, 'YQ==', flags),
+    );
+    const outcomes = (await read(exported(...flagged), reader)).map((item) =>
+      'value' in item ? item.value : 'skipped',
+    );
+    expect(outcomes).toEqual(['skipped', 'skipped', 'a', 'a']);
+    expect(problems.splice(0)).toEqual([expect.stringMatching(/flags are not copied.*"42"/)]);
+  });
+
+  it.each([
+    [exported(entry('a', 'hello world')), 'import that file unchanged'],
+    [exported(entry('a', 'yes')), 'import that file unchanged'],
+    [exported(entry('a', '', '0', ', "ttlMs": 5')), 'import that file unchanged'],
+    [exported(entry('a', ''), entry('a', '', '0', ', "namespace": "b"')), 'line 7: this is a second namespace'],
+    [file.slice(0, -2), 'cut short'],
+    ['[{"LockIndex":0,"Key":"a","Flags":0,"Value":"YQ==","CreateIndex":1,"ModifyIndex":1}]', 'use: consul kv export'],
+  ])('is refused as %j', async (content, message) => {
+    await expect(read(content, reader)).rejects.toThrow(message);
   });
 });
