@@ -32,6 +32,7 @@ const guides = [
   'live-configuration',
   'tracing',
   'health',
+  'token-streams',
 ];
 const logins = new Map<string, Record<string, string>>();
 
@@ -81,6 +82,11 @@ it('first application: prints what the guide shows, also beside the data of an e
     const run = start('first-application');
     expect([await run.finish(60_000), run.stdout, run.stderr]).toMatchObject([{ code: 0 }, shown, '']);
   }
+});
+
+it('token streams: an early and a late reader get the whole answer, in 20 processes at once', async () => {
+  for (const run of Array.from({ length: 20 }, () => start('token-streams')))
+    expect([await run.finish(60_000), run.stdout], run.stderr).toMatchObject([{ code: 0 }, 'Hello, world\n'.repeat(2)]);
 });
 
 it('transactions: three of five orders are sold, and each is shipped once', async () => {

@@ -1,0 +1,73 @@
+/** `follow` on a simulated cluster. */
+import { expect, it } from 'vitest';
+import type { StreamEntry } from '../../../src/client/client.js';
+import { collect, inCluster, isolate, tapped } from '../coordination/support.js';
+import { add, addOversized, asUser, onOneNode } from './support.js';
+
+const numbers = ({ items }: { items: readonly StreamEntry<string>[] }) => items.map(({ fields }) => Number(fields.n));
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, n) => n);
+
+it.each(['quorum', 'stale'] as const)('each reader gets every entry once through failovers, with --read %s', (read) =>
+  inCluster(
+    async (cluster) => {
+      const { db } = tapped(cluster);
+      const clients = cluster.nodes.map((node) => tapped(cluster, {}, [node]));
+      const readers = clients.map((client) => collect(client.db.follow('s')));
+      for (let n = 0; n < 600; n++) {
+        const written = db.xadd('s', { n: `${n}` });
+        if (n % 150 === 50) {
+          const leader = await cluster.leader();
+          cluster.kill(leader);
+          await written;
+          cluster.restart(leader);
+          readers.push(collect(tapped(cluster).db.follow('s')));
+          await cluster.sleep(2_000);
+        }
+        // This reader misses more changes than the nodes keep.
+        if (n === 400) isolate(cluster, clients[0]!.host);
+        await written;
+        await db.set('noise', 'x'.repeat(200));
+      }
+      await cluster.sleep(40_000);
+      cluster.world.network.heal();
+      readers.push(collect(db.follow('s')));
+      await cluster.sleep(10_000);
+      for (const reader of readers) expect([numbers(reader), reader.end.isSettled]).toEqual([upTo(600), false]);
+    },
+    { options: { changeRingBytes: 8_192, read } },
+  ));
+
+it('resumes after an id, reads only when its own key changes, and ends with its signal or its client', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 3);
+    const reader = tapped(cluster);
+    const controller = new AbortController();
+    const after = (await db.xrange('s'))[0]!.id;
+    const aborted = collect(reader.db.follow('s', { after, signal: controller.signal }));
+    const closed = collect(db.space<number>('s').follow('', { after: '99999999999999-0' }));
+    for (let n = 0; n < 5; n++, await cluster.sleep(10_000)) await db.xadd('s2', { n: '7' });
+    expect([numbers(aborted), reader.sent('XRANGE')]).toEqual([[1, 2], 1]);
+    controller.abort();
+    await db.close();
+    await cluster.sleep(1);
+    expect([aborted.end.error, closed]).toMatchObject([{ code: 'cancelled' }, { items: [], end: { isSettled: true } }]);
+    expect(closed.end.error).toBeUndefined();
+  }));
+
+it('reads entries that do not fit one reply together, and ends at one that fits none', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 12, 'x'.repeat(1_000_000));
+    await addOversized(db, 'XADD', 's', '*', 'n');
+    const reader = collect(db.follow('s'));
+    while (!reader.end.isSettled) await cluster.sleep(1_000);
+    expect([numbers(reader), reader.end.error]).toMatchObject([upTo(12), { code: 'too-large' }]);
+  }));
+
+it('names a wrong id, a key of another type, and a missing permission', () =>
+  onOneNode(async ({ db }, cluster) => {
+    for (const after of ['$', '', 5]) expect(() => db.follow('s', { after } as never)).toThrow(/^after must be/);
+    await db.set('text', '1');
+    await expect(db.follow('text').next()).rejects.toMatchObject({ code: 'wrong-type' });
+    const denied = await asUser(cluster, db, '-xrange');
+    await expect(denied.db.follow('s').next()).rejects.toMatchObject({ code: 'denied' });
+  }));
