@@ -24,11 +24,13 @@ export class HttpConnection extends Duplex {
   phase: keyof typeof phaseSeconds = 'receiving';
   /** Start functions of the pipelined requests, in order. The first request is in progress. */
   readonly requests: (() => void)[] = [];
-  /** Called every second while the connection serves a subscription. */
+  /** Called every second while the connection serves a subscription or a watch. */
   onTick: (() => void) | undefined;
   /** One of these two leases reserves memory for the current request's body until the response is sent. */
   readonly lease: Lease;
   readonly largeLease: Lease;
+  /** The events that a watch has yet to send. */
+  readonly replyLease: Lease;
   readonly pacer: Pacer;
   #awaitsMemory = false;
   #transferredBytes = 0;
@@ -47,6 +49,7 @@ export class HttpConnection extends Duplex {
     };
     this.lease = new Lease(pools.http_bodies, holder);
     this.largeLease = new Lease(pools.large_http_bodies, holder);
+    this.replyLease = new Lease(pools.replies, { ...holder, hasOnlyRead: () => true });
     this.#attach(socket, tls);
   }
 
@@ -147,6 +150,7 @@ export class HttpConnection extends Duplex {
   override _destroy(_error: Error | null, done: () => void): void {
     this.enter('closing');
     this.releaseBody();
+    this.replyLease.release();
     this.session?.link.destroy();
     this.socket.destroy();
     done();

@@ -31,6 +31,7 @@ import { batchKindOf, parseCall } from './requests.js';
 import { respond } from './response-writer.js';
 import { answer } from './responses.js';
 import { Session } from './session.js';
+import { endWatch, mustReconnect } from './watch.js';
 
 const methods = ['GET', 'POST', 'PUT', 'HEAD'];
 
@@ -121,13 +122,15 @@ export class RestServer {
       client.session!.check();
       await answer(client, response, parseCall(request.method!, request.url!, body));
     } catch (error) {
-      const { status, json } = error instanceof HttpError ? error : unknownOutcome(`its reply failed: ${error}`);
+      const failure = error instanceof HttpError ? error : unknownOutcome(`its reply failed: ${error}`);
+      const { status, json } = failure;
       if (response.headersSent) return void client.destroy();
       // Close the connection after any error but a 400: the body may be unread, or the session not logged in.
       if (status !== 400) response.setHeader('Connection', 'close');
       if (status === 401) response.setHeader('WWW-Authenticate', 'Bearer');
       if (status === 405) response.setHeader('Allow', methods.join(', '));
-      respond(client, response, status, json);
+      if (mustReconnect(request, failure)) endWatch(client, response, failure);
+      else respond(client, response, status, json);
     }
   }
 
