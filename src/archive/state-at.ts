@@ -4,7 +4,7 @@
  * ## Invariants
  *
  * - The replay stops before the first entry that its leader stamped later than the moment. It uses the wall clock,
- *   because log time stands still in outages. If the clock went back, entries after that one are left out even if their
+ *   because log time pauses in failovers. If the clock went back, entries after that one are left out even if their
  *   dates are earlier.
  * - A chain is applied whole or not at all.
  * - The state hash is compared at every mark.

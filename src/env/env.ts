@@ -17,6 +17,8 @@ export interface Timer {
 export interface Clock {
   /** Milliseconds of a monotonic clock; the origin is arbitrary. */
   monotonic(): number;
+  /** Like `monotonic`, but it also counts a suspension of the machine. Setting the wall clock does not move it. */
+  elapsed(): number;
   /**
    * The wall clock in milliseconds since the Unix epoch. It may jump. Of all deadlines, only those given as Unix times
    * depend on it.

@@ -1,5 +1,6 @@
 /** The real clock, timers and randomness for the interfaces in env.ts. */
 import { randomFillSync } from 'node:crypto';
+import { uptime } from 'node:os';
 // `performance` is imported because the global is a getter, which every clock reading would call.
 import { performance } from 'node:perf_hooks';
 import type { Clock, Random, Timers } from './env.js';
@@ -17,8 +18,28 @@ function cpu(): number {
   return cpuMs;
 }
 
+/** The system's uptime includes suspension. On macOS it has whole seconds. */
+const uptimeStepMs = 1_000;
+let sleptMs = 0;
+let wallOffsetMs = Date.now() - performance.now();
+let uptimeOffsetMs = uptime() * 1_000 - performance.now();
+
+/** The uptime is slow to read, so it only confirms that a gain of the wall clock was a suspension. */
+function elapsed(): number {
+  const now = performance.now();
+  const wallGainMs = Date.now() - now - wallOffsetMs;
+  if (Math.abs(wallGainMs) > uptimeStepMs) {
+    const uptimeGainMs = uptime() * 1_000 - performance.now() - uptimeOffsetMs;
+    wallOffsetMs += wallGainMs;
+    uptimeOffsetMs += uptimeGainMs;
+    sleptMs += Math.max(0, Math.min(wallGainMs, uptimeGainMs));
+  }
+  return now + sleptMs;
+}
+
 export const realClock: Clock = {
   monotonic: () => performance.now(),
+  elapsed,
   wall: () => Date.now(),
   cpu,
 };

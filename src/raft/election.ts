@@ -110,9 +110,12 @@ export class Election {
     return (this.leader !== 0 && this.#timer.heardRecently) || this.#timer.boundByLease;
   }
 
-  /** Whether to ignore a vote request because a leader is still active. Leadership transfers are never ignored. */
-  ignores({ term, transfer }: VoteRequest): boolean {
-    if (transfer || term < this.term) return false;
+  /**
+   * Whether to ignore a vote request because a leader is still active. A leader that transfers its leadership, or asks
+   * for votes for a later term itself, has given up its lease.
+   */
+  ignores({ from, term, transfer }: VoteRequest): boolean {
+    if (transfer || term < this.term || (from === this.leader && term > this.term)) return false;
     return this.#timer.boundByLease || (term > this.term && this.#hasLeader());
   }
 

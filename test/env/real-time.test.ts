@@ -1,5 +1,8 @@
+import { uptime } from 'node:os';
 import { afterEach, expect, it, vi } from 'vitest';
 import { realClock } from '../../src/env/real-time.js';
+
+vi.mock('node:os', () => ({ uptime: vi.fn(() => performance.now() / 1_000) }));
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -12,4 +15,15 @@ it('the CPU clock is user plus system time in ms, sampled at most once per milli
   expect(realClock.cpu()).toBe(7);
   now.mockReturnValue(1e9 + 200);
   expect(realClock.cpu()).toBe(7.5);
+});
+
+it('the elapsed time includes a suspension, which the uptime confirms, and no setting of the wall clock', () => {
+  const hourMs = 3_600_000;
+  const realWall = Date.now;
+  const hoursGained = (wallHours: number, uptimeHours: number) => {
+    vi.spyOn(Date, 'now').mockImplementation(() => realWall() + wallHours * hourMs);
+    vi.mocked(uptime).mockImplementation(() => (performance.now() + uptimeHours * hourMs) / 1_000);
+    return Math.abs(Math.round((realClock.elapsed() - realClock.monotonic()) / hourMs));
+  };
+  expect([hoursGained(5, 0), hoursGained(13, 8), hoursGained(-24, 8), hoursGained(-22, 10)]).toEqual([0, 8, 8, 10]);
 });

@@ -17,7 +17,7 @@ export const ABANDONED_FILE = 'abandoned';
 /** Whether this file is tied to the directory's identity, and must be moved away when the identity changes. */
 export function belongsToIdentity(name: string): boolean {
   return (
-    /^(vote-|(founding|began|alone)$)/.test(name) ||
+    /^(vote-|(founding|began|alone|clock)$)/.test(name) ||
     parseSegmentName(name) !== undefined ||
     parseSnapshotName(name) !== undefined
   );

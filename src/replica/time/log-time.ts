@@ -2,17 +2,19 @@
  * Log time: milliseconds that the leader stamps on its entries. It never goes back, and no jump of a wall clock moves
  * it: a new leader continues from the time of the last entry in its log, by its own monotonic clock. It adds the time
  * between receiving that entry and its last contact with the old leader. Otherwise the time to live of all keys would
- * be extended when a leader crashes after a while without writes. Time without a leader does not count, nor does the
- * time for which a long request holds it (src/executor/long/reservations.ts).
+ * be extended when a leader crashes after a while without writes. A short time without a leader does not count, nor
+ * does the time for which a long request holds it (src/executor/long/reservations.ts). A long one counts as far as a
+ * majority has measured it (outages.ts).
  *
  * Invariant: between two stamps, no more log time passes than real time, whichever nodes stamp them, as long as their
- * clocks run equally fast. This holds because a node never receives an entry before it was stamped. So no key expires
- * too early.
+ * clocks run equally fast, and the wall clocks of a majority do not jump while their nodes are stopped. This holds
+ * because a node never receives an entry before it was stamped. So no key expires too early.
  */
 import type { Clock } from '../../env/env.js';
 import { isCorrupt } from '../../log/files.js';
 import type { Log } from '../../log/log.js';
 import { type Header, readHeader, stampedMs } from '../../log/record.js';
+import { maxPauseMs } from './outages.js';
 
 /** The wall time in entries may run this many ms ahead of the real clock before it is resynchronized. */
 const wallJitterMs = 10;
@@ -23,6 +25,7 @@ type TimedLog = Pick<Log, 'firstIndex' | 'lastIndex' | 'term' | 'entries' | 'sna
 export class LogTime {
   readonly #clock: Pick<Clock, 'monotonic' | 'wall'>;
   readonly #log: TimedLog;
+  readonly #majorityTime: () => number;
   #term = 0;
   /** Log time minus monotonic time, for this term, ms. */
   #offset = 0;
@@ -45,7 +48,9 @@ export class LogTime {
   /** The last result of `wallAt`. */
   readonly #cachedWall = { index: 0, wall: 0 };
 
-  constructor(clock: Pick<Clock, 'monotonic' | 'wall'>, log: TimedLog) {
+  /** `majorityTime` returns the log time that a majority has reached by its own clocks, or 0. */
+  constructor(clock: Pick<Clock, 'monotonic' | 'wall'>, log: TimedLog, majorityTime: () => number) {
+    this.#majorityTime = majorityTime;
     this.#clock = clock;
     this.#log = log;
   }
@@ -153,19 +158,22 @@ export class LogTime {
   }
 
   #begin(term: number): void {
-    const lastEntry = this.#lastEntryTimes();
+    const lastEntry = this.lastEntry();
     this.#lastStamp = lastEntry.logTime;
     this.#wallOffset = lastEntry.wall - lastEntry.logTime;
     this.#now = this.#lastStamp;
     if (this.#isLogUnchanged()) this.#now += Math.floor(this.#leaderContact.heardAt - this.#leaderContact.since);
+    const majorityTime = this.#majorityTime();
+    if (majorityTime > this.#now + maxPauseMs) this.#now = majorityTime;
     this.#offset = this.#now - this.#clock.monotonic();
     this.#term = term;
     this.#holdLogTime = Number.POSITIVE_INFINITY;
   }
 
-  /** Log time and wall clock of the last entry. If that is the last one of a snapshot, its wall clock is not known. */
-  #lastEntryTimes(): { readonly logTime: number; readonly wall: number } {
-    return this.#headerAt(this.#log.lastIndex()) ?? { logTime: this.#log.snapshot?.logTime ?? 0, wall: 0 };
+  /** The times of the log's last entry. If that is the last one of a snapshot, its wall clock is not known. */
+  lastEntry(): Pick<Header, 'term' | 'logTime' | 'wall'> {
+    const { term = 0, logTime = 0 } = this.#log.snapshot ?? {};
+    return this.#headerAt(this.#log.lastIndex()) ?? { term, logTime, wall: 0 };
   }
 
   #headerAt(index: number): Header | undefined {

@@ -7,7 +7,7 @@
  * entry is older than `maxAgeMs`, the read waits for an empty entry. This node asks its leader for one, by forwarding
  * an entry without a payload.
  *
- * A node that restarts knows only the time of its last entry, so the time since then would be added to all TTLs.
+ * After a short restart a node continues from its last entry, so the time since then would be added to all TTLs.
  * While keys or fields have deadlines, the leader therefore records the time every few seconds, and before it stops or
  * hands over.
  *

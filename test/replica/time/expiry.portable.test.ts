@@ -91,22 +91,4 @@ describe('keys with a deadline', () => {
     }
     cluster.assertHealthy();
   });
-
-  it('do not expire while there is no leader, but expire once a new leader is elected', async () => {
-    const cluster = await start('leader');
-    expect(await cluster.ask(cluster.nodes[0]!, 'SET a 1 PX 20000')).toBe('OK');
-    const old = await leaderOf(cluster);
-    const others = cluster.nodes.filter((node) => node !== old);
-    for (const node of cluster.nodes) cluster.crash(node, 'kill');
-    await pause(cluster, 60_000);
-    for (const node of cluster.nodes) cluster.restart(node);
-    expect(await cluster.ask(others[0]!, 'GET a')).toBe('"1"');
-    const left = Number(/-?\d+/.exec((await cluster.ask(others[0]!, 'PTTL a'))!)![0]);
-    expect(left).toBeGreaterThan(10_000);
-    cluster.crash(await leaderOf(cluster), 'kill');
-    await pause(cluster, left + 5_000);
-    const alive = cluster.nodes.filter((node) => node.host.state === 'running');
-    expect(alive).toHaveLength(2);
-    for (const node of alive) expect(await cluster.ask(node, 'GET a')).toBe('(nil)');
-  });
 });

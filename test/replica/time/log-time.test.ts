@@ -20,7 +20,7 @@ function setUp() {
     entries,
     snapshot: undefined,
   };
-  const time = new LogTime({ monotonic: () => state.now, wall: () => 0 }, log);
+  const time = new LogTime({ monotonic: () => state.now, wall: () => 0 }, log, () => 0);
   const hears = (forMs: number) => {
     for (let ms = 0; ms <= forMs; ms += 100, state.now += 100) time.recordLeaderContact();
   };
@@ -32,7 +32,7 @@ it("the wall time of entries keeps a constant offset from log time, and is never
     let now = 1_000;
     const wall = () => Math.floor(1e12 + now + phase);
     const log = { firstIndex: () => 1, lastIndex: () => 0, term: () => 0, entries: () => [], snapshot: undefined };
-    const time = new LogTime({ monotonic: () => now, wall }, log);
+    const time = new LogTime({ monotonic: () => now, wall }, log, () => 0);
     const gaps = new Set<number>();
     for (; now < 1_020; now += 0.13) {
       gaps.add(time.stamp(1) - time.wall());

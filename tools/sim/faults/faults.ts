@@ -7,6 +7,7 @@ import type { FaultKind } from './fault.js';
 import { identityFaults } from './identity.js';
 import { memberFaults } from './members.js';
 import { networkFaults } from './network.js';
+import { outageFaults } from './outages.js';
 import { processFaults } from './process.js';
 import { slowMemberFaults } from './slow-members.js';
 import { snapshotFaults } from './snapshots.js';
@@ -23,7 +24,7 @@ export const faultKinds: readonly FaultKind[] = [
 ];
 
 export function faultKind(name: string): FaultKind {
-  const kind = [...faultKinds, ...slowMemberFaults].find((each) => each.name === name);
+  const kind = [...faultKinds, ...slowMemberFaults, ...outageFaults].find((each) => each.name === name);
   if (kind === undefined) throw new Error(`there is no fault ${name}`);
   return kind;
 }

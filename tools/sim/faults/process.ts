@@ -36,8 +36,16 @@ function freeze(node: SimNode | undefined, how: 'pause' | 'suspend'): Heal | und
   return () => node.host.resume();
 }
 
-function jump(node: SimNode, ms: number): Heal {
+/**
+ * A crash corrects a jump forward. If it came before the node had noted the jump, the node would take that for an
+ * outage, and only a minority may be wrong about one (outages.ts).
+ */
+function jump(stage: Stage, node: SimNode, ms: number): Heal {
+  const correct = (crashed: SimNode): void => {
+    if (crashed === node && stage.onCrash.delete(correct)) node.host.jump(-ms);
+  };
   node.host.jump(ms);
+  if (ms > 0) stage.onCrash.add(correct);
   return () => {};
 }
 
@@ -120,7 +128,7 @@ export const processFaults: readonly FaultKind[] = [
   { name: 'pause of the leader', risksStaleReads: true, inject: (stage) => freeze(leader(stage)[0], 'pause') },
   { name: 'leader suspended', risksStaleReads: true, inject: (stage) => freeze(leader(stage)[0], 'suspend') },
   nodeFault('stalls', stalls),
-  nodeFault('clock jumps forward', (_stage, random, node) => jump(node, random.between(1_000, 86_400_000))),
-  nodeFault('clock jumps back', (_stage, random, node) => jump(node, -random.between(1_000, 86_400_000))),
+  nodeFault('clock jumps forward', (stage, random, node) => jump(stage, node, random.between(1_000, 86_400_000))),
+  nodeFault('clock jumps back', (stage, random, node) => jump(stage, node, -random.between(1_000, 86_400_000))),
   nodeFault('clock drifts', drift),
 ];

@@ -3,7 +3,7 @@
  *
  * Checks that no key disappears before its time, that no key returns after it has disappeared, and that the remaining
  * time, on whichever node it is read, never increases from one read to the next. The state hashes show that all
- * replicas remove a key at the same entry.
+ * replicas remove a key at the same entry. faults/outages.ts checks the TTLs that are longer than an outage.
  */
 import { Violation } from '../check/violation.js';
 import { countdown, countReply, startWorker, type WorkloadContext } from './worker.js';

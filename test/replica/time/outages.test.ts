@@ -1,0 +1,187 @@
+/** TTLs run on during a long time without a leader, as far as a majority has measured it. */
+import { expect, it, vi } from 'vitest';
+import type { NodeRuntime } from '../../../src/server/main.js';
+import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
+const replicaOf = (node: SimNode) => (node.running as NodeRuntime).replica;
+
+async function started(size = 3, seed: string | number = 'outages', options = {}): Promise<SimCluster> {
+  const cluster = new SimCluster(seed, Array(size).fill('wasm'), options);
+  cluster.startAll();
+  await cluster.leader();
+  await cluster.sleep(2_000);
+  return cluster;
+}
+
+const integer = async (cluster: SimCluster, line: string) =>
+  Number((await cluster.ask(await cluster.leader(), line))!.split(' ')[1]);
+
+/** Sets a key, and returns a function that tells by how much its TTL is longer than in real time. */
+async function timedKey(cluster: SimCluster, key = 'k'): Promise<() => Promise<number>> {
+  const endMs = cluster.now + 30 * dayMs;
+  expect(await cluster.ask(await cluster.leader(), `SET ${key} v PX ${30 * dayMs}`)).toBe('OK');
+  return async () => (await integer(cluster, `PTTL ${key}`)) + cluster.now - endMs;
+}
+
+async function stopFor(cluster: SimCluster, ms: number, nodes = cluster.nodes, meanwhile = () => {}): Promise<void> {
+  for (const node of nodes) cluster.powerOff(node);
+  meanwhile();
+  await cluster.sleep(ms);
+  for (const node of nodes) cluster.restart(node);
+}
+
+const freezeFor = (how: 'suspend' | 'pause') => async (cluster: SimCluster, ms: number) => {
+  for (const { host } of cluster.nodes) host[how]();
+  await cluster.sleep(ms);
+  for (const { host } of cluster.nodes) host.resume();
+};
+
+const outages = { stop: stopFor, suspension: freezeFor('suspend'), pause: freezeFor('pause') };
+const cases = [1, 3].flatMap((size) => Object.entries(outages).map(([name, outage]) => ({ size, name, outage })));
+
+it.each(cases)('a $name of $size nodes for eight hours counts, before the first read or write', async (one) => {
+  const cluster = await started(one.size);
+  const node = cluster.node(one.size);
+  const dateMs = node.host.clock.wall() + dayMs;
+  const excessMs = await timedKey(cluster);
+  for (const line of [`SET offer v PXAT ${dateMs}`, 'SET code 1234 EX 300', 'SET other 1 EX 300'])
+    expect(await cluster.ask(node, line)).toBe('OK');
+  await one.outage(cluster, 8 * hourMs);
+  const replies = await Promise.all(['GET code', 'SET other 2 NX EX 300'].map((line) => cluster.ask(node, line)));
+  expect([...replies, await cluster.ask(node, 'GET other')]).toEqual(['(nil)', 'OK', '"2"']);
+  for (const ms of [await excessMs(), (await integer(cluster, 'PEXPIRETIME offer')) - dateMs]) {
+    expect(ms).toBeGreaterThanOrEqual(-1);
+    expect(ms).toBeLessThan(300);
+  }
+  cluster.assertHealthy();
+});
+
+it.each(['quorum', 'lease'] as const)('a suspension under load counts, with --read %s', async (read) => {
+  for (let seed = 1; seed <= 5; seed++) {
+    const cluster = await started(3, seed, { read, electionMs: [20_000, 30_000] });
+    const leader = await cluster.leader();
+    const reader = cluster.client(cluster.nodes.find((node) => node !== leader)!);
+    await cluster.ask(leader, 'SET code 1234 EX 300');
+    const { lastIndex } = replicaOf(leader).raft!;
+    cluster.client(leader).send('SET a b', () => {});
+    // The new entry is on its way to the followers.
+    await cluster.until(() => replicaOf(leader).raft!.lastIndex > lastIndex);
+    await outages.suspension(cluster, hourMs);
+    let reply: string | undefined;
+    reader.send('GET code', (text) => (reply = text));
+    // No election timeout has to pass.
+    await cluster.until(() => reply !== undefined, 2_000);
+    expect(reply).toBe('(nil)');
+  }
+});
+
+it('a failover does not count, whatever the wall clocks do meanwhile', async () => {
+  const cluster = await started();
+  const excessMs = await timedKey(cluster);
+  for (const { host } of cluster.nodes) host.jump(dayMs);
+  cluster.kill(await cluster.leader());
+  const killedAt = cluster.now;
+  await cluster.leader();
+  expect(await excessMs()).toBeGreaterThan(cluster.now - killedAt - 20);
+});
+
+it.each([1, 3])('wall clocks that are set while %i nodes run count neither then nor at a restart', async (size) => {
+  const cluster = await started(size);
+  const excessMs = await timedKey(cluster);
+  for (const jumpMs of [dayMs, -3 * dayMs]) {
+    for (const { host } of cluster.nodes) host.jump(jumpMs);
+    await cluster.sleep(2_500);
+    await stopFor(cluster, hourMs);
+    expect(Math.abs((await excessMs()) - 300)).toBeLessThanOrEqual(300);
+  }
+});
+
+it.each([dayMs, -dayMs])('one clock that jumps by %i ms while all nodes are stopped changes nothing', async (ms) => {
+  const cluster = await started();
+  for (const { host, id } of cluster.nodes) {
+    const excessMs = await timedKey(cluster, `k${id}`);
+    await stopFor(cluster, hourMs, cluster.nodes, () => host.jump(ms));
+    expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
+    await cluster.sleep(2_000);
+  }
+});
+
+it('an outage counts once, however many leaders follow', async () => {
+  const cluster = await started();
+  const excessMs = await timedKey(cluster);
+  await stopFor(cluster, hourMs);
+  for (let count = 0; count < 3; count++) await stopFor(cluster, 1_000, [await cluster.leader()]);
+  expect(await excessMs()).toBeGreaterThan(0);
+  expect(await excessMs()).toBeLessThan(10_000);
+});
+
+const pausesOfLogTime = {
+  failovers: async (cluster: SimCluster) => stopFor(cluster, 2_000, [await cluster.leader()]),
+  'a long request': async (cluster: SimCluster) => {
+    const { consensus, raft } = replicaOf(await cluster.leader());
+    consensus.logTime.holdAt(raft!.term, consensus.logTime.now(raft!.term));
+    await cluster.sleep(3_000);
+    consensus.logTime.holdAt(raft!.term, Number.POSITIVE_INFINITY);
+    await cluster.sleep(10_000);
+  },
+};
+
+it.each(Object.entries(pausesOfLogTime))('a member that has missed %s confirms no wrong clock', async (_, pause) => {
+  const cluster = await started();
+  const leader = await cluster.leader();
+  const [away, wrong] = cluster.nodes.filter((node) => node !== leader) as [SimNode, SimNode];
+  await timedKey(cluster, 'earlier');
+  cluster.powerOff(away);
+  await pause(cluster);
+  const excessMs = await timedKey(cluster);
+  cluster.powerOff(leader);
+  await stopFor(cluster, hourMs, [wrong], () => wrong.host.jump(dayMs));
+  cluster.restart(away);
+  expect(await excessMs()).toBeGreaterThanOrEqual(0);
+});
+
+it('a pause of log time shortly before an outage is not added to it', async () => {
+  const cluster = await started();
+  await timedKey(cluster, 'earlier');
+  await pausesOfLogTime['a long request'](cluster);
+  const excessMs = await timedKey(cluster);
+  await stopFor(cluster, hourMs);
+  expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
+});
+
+it.each(['missing', 'damaged'])('a node whose file `clock` is %s starts, and measures the next outage', async (how) => {
+  const cluster = await started(1);
+  const { disk } = cluster.node(1);
+  const excessMs = await timedKey(cluster);
+  await stopFor(cluster, hourMs, cluster.nodes, () => {
+    const text = Buffer.from(disk.content('/data/clock')).toString();
+    if (how === 'missing') disk.unlink('/data/clock');
+    else disk.plant('/data/clock', Buffer.from(text.replace(/ -\d/, ' -0')));
+  });
+  await cluster.leader();
+  await cluster.sleep(1_000);
+  await stopFor(cluster, dayMs);
+  expect(Math.round((await excessMs()) / 60_000)).toBe(60);
+});
+
+it('writes the file `clock` for no entry of a term, and again after a write has failed', async () => {
+  const cluster = await started(1);
+  const node = cluster.node(1);
+  const open = vi.spyOn(node.disk, 'open');
+  const writes = () => open.mock.calls.filter(([path]) => path.endsWith('/clock')).length;
+  const excessMs = await timedKey(cluster);
+  for (let count = 0; count < 100; count++, await cluster.sleep(500)) await cluster.ask(node, 'INCR n');
+  expect(writes()).toBe(0);
+  node.disk.unlink('/data/clock');
+  node.disk.capacity = 0;
+  node.host.jump(dayMs);
+  await cluster.sleep(10_000);
+  expect(writes()).toBeLessThan(25);
+  node.disk.capacity = Number.POSITIVE_INFINITY;
+  await cluster.sleep(2_000);
+  await stopFor(cluster, hourMs);
+  expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
+  cluster.assertHealthy();
+});
