@@ -12,6 +12,7 @@ interface MemberStatus {
   readonly role: string;
   readonly term: number;
   readonly leader: number | null;
+  readonly disk?: { readonly full: boolean };
   readonly members: readonly { readonly id: number; readonly voter: boolean }[];
   readonly slowMembers?: readonly SlowMember[];
 }
@@ -35,9 +36,10 @@ export function memberWarnings(statuses: readonly MemberStatus[]): string[] {
   const cutOff = voters.filter((status) => status.leader === null && status.term > 0);
   const named = [leader, ...working].find(({ slowMembers }) => slowMembers)?.slowMembers ?? [];
   const slow = named.filter(({ id }) => working.some((status) => status.id === id));
+  const noContact = `it does not hear from node ${leader.id}, which leads`;
   const tolerance = describeTolerance(voterIds.length, working.length, slow.length);
   return [
-    ...cutOff.map(({ id }) => `node ${id} is cut off: it does not hear from node ${leader.id}, which leads`),
+    ...cutOff.map(({ id, disk }) => `node ${id} is cut off: ${disk?.full ? 'its disk is full' : noContact}`),
     ...slow.map(({ text }) => text),
   ].map((text) => `${text}; ${tolerance}`);
 }

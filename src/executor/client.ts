@@ -44,6 +44,8 @@ export interface Client {
   isStreaming: boolean;
   /** The client's last executor calls were read-only, so dropping their replies is harmless. */
   hasOnlyRead: boolean;
+  /** What the client has last been told of this node. Undefined without CLIENT NOTICES ON. */
+  notified: 'healthy' | 'slow' | undefined;
   /** Set by CLIENT REPLY. */
   replies: 'on' | 'off' | 'skip';
   /** The `OneShot` modes that the client's current command sets for its next command. */
@@ -108,6 +110,7 @@ export function newClient(id: number, remote: string, since: number, protocol: P
     isRedirectTarget: false,
     isStreaming: false,
     hasOnlyRead: false,
+    notified: undefined,
     replies: 'on',
     newOneShots: 0,
     subcommand: '',

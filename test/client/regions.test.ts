@@ -1,9 +1,8 @@
 /** A client beside node 1, which is 70 ms from the other nodes. */
 import { expect, it } from 'vitest';
-import type { Db } from '../../src/client/db/db.js';
 import { calm } from '../../src/sim/network.js';
-import type { SimCluster, SimHost } from '../../src/sim/sim.js';
-import { collect, inCluster, tapped } from './coordination/support.js';
+import type { SimCluster } from '../../src/sim/sim.js';
+import { inCluster, tapped } from './coordination/support.js';
 
 /** Returns a client that has moved on from node 1, which is down. */
 async function displacedClient(cluster: SimCluster, distantNodes = cluster.nodes.slice(1)) {
@@ -100,53 +99,3 @@ it('stays away while its node is slow to reach the leader, tries less and less o
     for (const endMs = cluster.now + 65_000; (await nodeId()) !== 1; await cluster.sleep(500))
       expect(cluster.now).toBeLessThan(endMs);
   }));
-
-const setDelays = (cluster: SimCluster, near: readonly SimHost[], far: readonly SimHost[], ms: number) => {
-  for (const one of near)
-    for (const other of far) {
-      cluster.world.network.between(one, other, { ...calm, delayMs: [ms, ms] });
-      cluster.world.network.between(other, one, { ...calm, delayMs: [ms, ms] });
-    }
-};
-
-/** Makes calls for a minute, of which every `writeEvery`th is a write, and returns the time of one more read. */
-async function readMsAfterLoad(cluster: SimCluster, db: Db, writeEvery: number): Promise<number> {
-  for (let n = 1, endMs = cluster.now + 60_000; cluster.now < endMs; n++, await cluster.sleep(100))
-    await (n % writeEvery === 0 ? db.set('k', 'v') : db.get('k'));
-  await db.get('k');
-  const beganMs = cluster.now;
-  await db.get('k');
-  return cluster.now - beganMs;
-}
-
-it.each([
-  ['reads returns', 20, true],
-  ['writes stays away', 1, false],
-])('with stale reads and a node that is slow to reach the leader, a client that mostly %s', (_, writeEvery, isNear) =>
-  inCluster(
-    async (cluster) => {
-      const { db } = await displacedClient(cluster);
-      const others = cluster.nodes.slice(1).map(({ host }) => host);
-      setDelays(cluster, [cluster.node(1).host], others, 150);
-      cluster.restart(cluster.node(1));
-      expect((await readMsAfterLoad(cluster, db, writeEvery)) < 10).toBe(isNear);
-    },
-    { options: { read: 'stale' } },
-  ));
-
-it('with stale reads, a client that mostly reads does not leave a slow node for a distant one', () =>
-  inCluster(
-    async (cluster) => {
-      const leader = await cluster.leader();
-      const home = cluster.nodes.find((node) => node !== leader)!;
-      const others = cluster.nodes.filter((node) => node !== home).map(({ host }) => host);
-      const { db, host, packets, polling } = tapped(cluster, {}, [home]);
-      collect(db.watch('other'));
-      await cluster.sleep(20_000);
-      setDelays(cluster, [host], others, 35);
-      setDelays(cluster, [home.host], others, 100);
-      expect(await readMsAfterLoad(cluster, db, 20)).toBeLessThan(10);
-      expect([packets.includes('SESSION CLOSE\n'), polling.size]).toEqual([true, 1]);
-    },
-    { options: { read: 'stale' } },
-  ));

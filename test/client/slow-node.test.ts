@@ -1,9 +1,11 @@
 /** A client whose node becomes slow. tools/sim/recovery.ts covers plain calls and locks. */
 import { expect, it, vi } from 'vitest';
+import { memberWarnings } from '../../src/base/member-warnings.js';
 import { defineTable, unchecked } from '../../src/client/client.js';
 import type { Db, DbOptions } from '../../src/client/db/db.js';
+import type { NodeRuntime } from '../../src/server/main.js';
 import { calm } from '../../src/sim/network.js';
-import type { SimCluster } from '../../src/sim/sim.js';
+import type { SimCluster, SimNode } from '../../src/sim/sim.js';
 import { latePackets, slowdowns } from '../../tools/sim/faults/slow-members.js';
 import { collect, inCluster, redis, tapped } from './coordination/support.js';
 
@@ -17,6 +19,15 @@ async function onFollower(cluster: SimCluster, options: DbOptions = {}) {
   const questions = () => count('STATUS') - count('MEMBERS');
   const slowDown = () => latePackets(200)(cluster, node);
   return { ...client, node, questions, slowDown, other: cluster.db({ nodes: [leader] }) };
+}
+
+/** Fills a follower's disk, and then writes until it has no space for entries, and `moreMegabytes` beyond that. */
+async function fillDisk(cluster: SimCluster, node: SimNode, moreMegabytes: number): Promise<void> {
+  const db = cluster.db({ nodes: [await cluster.leader()] });
+  const { log } = (node.running as NodeRuntime).replica;
+  node.disk.capacity = 0;
+  for (; log.lastDurable === log.lastIndex(); await cluster.sleep(50)) await db.set('big', 'v'.repeat(100_000));
+  for (let count = 0; count < moreMegabytes; count++) await db.set('big', 'v'.repeat(1_000_000));
 }
 
 /** Calls `action` again and again for `ms`, and returns the time of the last call. */
@@ -73,13 +84,9 @@ const followers: Record<string, [listen: (db: Db) => unknown[], cause: (db: Db, 
   ],
 };
 
-it.each(Object.entries(followers))('a client with only a %s leaves, and gets each change once', (name, [
-  listen,
-  cause,
-]) =>
+it.each(Object.entries(followers))('a client with only a %s leaves, and gets each change once', (_, [listen, cause]) =>
   inCluster(async (cluster) => {
-    // The others make calls of their own, whose replies are timed.
-    const { db, other, node, slowDown, wires } = await onFollower(cluster, { probeWatches: name === 'watch' });
+    const { db, other, node, slowDown, wires } = await onFollower(cluster);
     await cause(other, '0');
     const items = listen(db);
     await cluster.sleep(1_000);
@@ -122,17 +129,6 @@ it('an idle watch moves with its client, but a subscription stays and misses not
     expect([polling.size, items.length - initialCount]).toEqual([2, published]);
   }));
 
-it('an idle watch asks nothing after its last change, even with probeWatches', () =>
-  inCluster(async (cluster) => {
-    const { db, other, questions } = await onFollower(cluster, { probeWatches: true });
-    const { items } = collect(db.watch('k'));
-    await repeat(cluster, 2_000, () => other.set('k', 'v'));
-    await cluster.sleep(12_000);
-    const before = questions();
-    await cluster.sleep(120_000);
-    expect([items.length > 0, questions() - before]).toEqual([true, 0]);
-  }));
-
 it.each(['late packets', 'a slow disk', 'a hung disk'] as const)('an idle watch alone leaves a node with %s', (name) =>
   inCluster(async (cluster) => {
     const { db, other, node, wires } = await onFollower(cluster);
@@ -144,16 +140,126 @@ it.each(['late packets', 'a slow disk', 'a hung disk'] as const)('an idle watch 
     expect([used.length, used.includes(node.host.name)]).toEqual([1, false]);
   }));
 
-it('asks nothing while replies are prompt, and rarely if they are always late', () =>
+it.each([0, 60, 300])('sends only its calls while all nodes are %i ms late', (ms) =>
   inCluster(async (cluster) => {
-    const { db, host, node, questions, wires } = await onFollower(cluster);
-    await repeat(cluster, 20_000, () => db.set('k', 'v'));
-    expect(questions()).toBe(0);
-    cluster.world.network.between(host, node.host, { ...calm, delayMs: [100, 100] });
-    await repeat(cluster, 120_000, () => db.set('k', 'v'));
-    expect(questions()).toBeGreaterThan(10);
-    expect(questions()).toBeLessThan(30);
+    const { db, host, packets, wires } = await onFollower(cluster);
+    await db.set('k', 'v');
+    for (const node of cluster.nodes) {
+      cluster.world.network.between(node.host, host, { ...calm, delayMs: [ms, ms] });
+      node.slowDisk(ms, ms);
+    }
+    packets.length = 0;
+    for (let count = 0; count < 100; count++, await cluster.sleep(200)) await db.set('k', 'v');
+    expect([packets.join('').split('\n').length - 1, wires.length]).toEqual([100, 1]);
+  }));
+
+it('a node tells a connection once that it is slow, and once that it has recovered, but only if it has asked', () =>
+  inCluster(async (cluster) => {
+    const { node, slowDown } = await onFollower(cluster);
+    const listen = (lines: string) => {
+      const socket = cluster.dial(node);
+      const received: string[] = [];
+      socket.on({ data: (bytes) => received.push(Buffer.from(bytes).toString()), end() {}, drain() {}, close() {} });
+      socket.writeLatin1(lines);
+      return () => received.join('');
+    };
+    const outputs = ['PING\n', 'CLIENT NOTICES ON\n', 'CLIENT NOTICES ON\nCLIENT NOTICES OFF\n'].map(listen);
+    const heal = slowDown();
+    await cluster.sleep(20_000);
+    heal();
+    await cluster.sleep(40_000);
+    const notices = expect.stringMatching(/^OK\nNOTICE slow 2\d\d\nNOTICE slow 0\n$/);
+    expect(outputs.map((output) => output())).toEqual(['PONG\n', notices, 'OK\nOK\n']);
+    await expect(redis(cluster, 'CLIENT NOTICES ON')).rejects.toThrow(/only a client of the line protocol/);
+  }));
+
+it('a notice waits for the end of a reply', () =>
+  inCluster(async (cluster) => {
+    const { node, slowDown } = await onFollower(cluster);
+    await cluster.client(node).ask('CLIENT NOTICES ON');
+    const { byClient, output } = (node.running as NodeRuntime).node.connections;
+    const [client, connection] = [...byClient].find(([{ notified }]) => notified)!;
+    vi.spyOn(connection.socket, 'writeCopy').mockReturnValue();
+    const write = vi.spyOn(connection.socket, 'writeLatin1').mockReturnValue();
+    const reply = Buffer.from('"a long value"\n');
+    output.copy(connection, reply, 0, 5);
+    slowDown();
+    await cluster.sleep(10_000);
+    output.copy(connection, reply, 5, reply.length);
+    client.isStreaming = true;
+    await cluster.sleep(2_000);
+    expect(write).not.toHaveBeenCalled();
+    client.isStreaming = false;
+    await cluster.sleep(2_000);
+    expect(write.mock.calls).toEqual([[expect.stringMatching(/^NOTICE slow \d+\n$/)]]);
+  }));
+
+it('a node that has paused computes its status once for all the clients that have asked meanwhile', () =>
+  inCluster(async (cluster) => {
+    const { node } = await onFollower(cluster);
+    const clients = Array.from({ length: 100 }, () => cluster.client(node));
+    for (const client of clients) await client.ask('PING');
+    const measure = vi.spyOn((node.running as NodeRuntime).replica.capacity, 'measure');
+    node.host.pause();
+    const statuses: { connection: string; keys: number }[] = [];
+    for (const client of clients) client.send('STATUS', (reply) => statuses.push(JSON.parse(reply!)));
+    await cluster.sleep(50);
+    node.host.resume();
+    await cluster.until(() => statuses.length === clients.length);
+    expect(measure.mock.calls.length).toBeLessThan(4);
+    expect(new Set(statuses.map(({ connection }) => connection)).size).toBe(clients.length);
+    await clients[0]!.ask('SET k v');
+    expect(JSON.parse((await clients[0]!.ask('STATUS'))!).keys).toBe(statuses[0]!.keys + 1);
+  }));
+
+it('stays on a node that has recovered while the client was idle', () =>
+  inCluster(async (cluster) => {
+    const { db, slowDown, wires } = await onFollower(cluster);
+    await db.set('k', 'v');
+    const heal = slowDown();
+    await cluster.sleep(20_000);
+    heal();
+    await cluster.sleep(40_000);
+    await repeat(cluster, 5_000, () => db.set('k', 'v'));
     expect(wires).toHaveLength(1);
+  }));
+
+it('leaves a follower whose full disk delays each write', () =>
+  inCluster(async (cluster) => {
+    const { db, node } = await onFollower(cluster);
+    await fillDisk(cluster, node, 0);
+    expect(await repeat(cluster, 10_000, () => db.increment('n'))).toBeLessThan(40);
+    expect(node.lines.join()).toContain(`node ${node.id} is slow: a disk write`);
+  }));
+
+it('a follower that its full disk has cut off has no leader for its clients, so none stays or comes', () =>
+  inCluster(async (cluster) => {
+    const { db, node } = await onFollower(cluster);
+    const redisClient = cluster.client(node, 'resp');
+    redisClient.send('PING', () => {});
+    await fillDisk(cluster, node, 40);
+    await cluster.ask(node, 'SET waits 1');
+    for (const line of ['SET a 1', 'HSET h f v', 'GET big'])
+      expect(await cluster.ask(node, line)).toMatch(/^ERR no-leader /);
+    const statuses = await Promise.all(
+      cluster.nodes.map(async (one) => JSON.parse((await cluster.ask(one, 'STATUS'))!)),
+    );
+    expect(memberWarnings(statuses).join()).toContain(`node ${node.id} is cut off: its disk is full`);
+    for (const client of [db, cluster.db({ nodes: [node] })])
+      expect(await repeat(cluster, 3_000, () => client.increment('n'))).toBeLessThan(40);
+    await cluster.sleep(10_000);
+    expect(node.lines.join()).toContain('disconnects Redis clients');
+    node.disk.capacity = Number.POSITIVE_INFINITY;
+    await cluster.sleep(20_000);
+    expect(await cluster.ask(node, 'SET a 1')).toBe('OK');
+  }));
+
+it('a follower that hears its leader, but cannot reach it, reports none', () =>
+  inCluster(async (cluster) => {
+    const { node } = await onFollower(cluster);
+    const { links } = (node.running as NodeRuntime).replica;
+    vi.spyOn(links, 'isUp').mockReturnValue(false);
+    expect(JSON.parse((await cluster.ask(node, 'STATUS'))!)).toMatchObject({ leader: null });
   }));
 
 it('stays if the other nodes are even slower to reach, and looks less and less often', () =>
@@ -166,17 +272,15 @@ it('stays if the other nodes are even slower to reach, and looks less and less o
     expect(packets.filter((packet) => packet === 'SESSION CLOSE\n')).toHaveLength(6);
   }));
 
-// Without this permission, a user cannot connect at all.
-it('a user who loses the permission for STATUS gets no error, and asks only once', () =>
+it('a user who may not ask for notices gets no error', () =>
   inCluster(async (cluster) => {
     const login = { user: 'app', password: '7'.repeat(64) };
-    await redis(cluster, `ACL SETUSER app on >${login.password} ~* +@all`);
-    const { db, slowDown, questions } = await onFollower(cluster, login);
+    await redis(cluster, `ACL SETUSER app on >${login.password} ~* +@all -client`);
+    const { db, slowDown, wires } = await onFollower(cluster, login);
     await db.set('k', 'v');
-    await redis(cluster, 'ACL SETUSER app -@connection');
     slowDown();
     await repeat(cluster, 10_000, async () => expect(await db.get('k')).toBe('v'));
-    expect(questions()).toBe(1);
+    expect(wires).toHaveLength(1);
   }));
 
 it('closes the connection on which it has timed another node', () =>
@@ -190,38 +294,17 @@ it('closes the connection on which it has timed another node', () =>
     expect(close).toHaveBeenCalled();
   }));
 
-it('asks a distant node only once whether it is slow, and still leaves when it becomes so', () =>
+it('leaves a distant node when it becomes slow', () =>
   inCluster(async (cluster) => {
     const { db, host, node, questions, slowDown } = await onFollower(cluster);
     for (const other of cluster.nodes)
       cluster.world.network.between(host, other.host, { ...calm, delayMs: [100, 100] });
-    const watch = collect(db.watch('idle'));
-    await repeat(cluster, 60_000, (round) => (round % 2 ? db.set('k', 'v') : db.get('k')));
-    // One question for the calls, and one for the watch.
-    expect([questions(), watch.items.length]).toEqual([2, 0]);
+    await repeat(cluster, 20_000, (round) => (round % 2 ? db.set('k', 'v') : db.get('k')));
+    expect(questions()).toBe(0);
     slowDown();
     expect(await repeat(cluster, 10_000, () => db.set('k', 'v'))).toBeLessThan(120);
     expect(node.lines.join()).toContain('is slow');
   }));
-
-it('asks ever more rarely while only its writes are late, and soon again when they get much later', () =>
-  inCluster(
-    async (cluster) => {
-      const { db, questions, slowDown } = await onFollower(cluster);
-      for (const from of cluster.nodes)
-        for (const to of cluster.nodes)
-          cluster.world.network.between(from.host, to.host, { ...calm, delayMs: [25, 25] });
-      const readAndWrite = (round: number) => (round % 2 ? db.set('k', 'v') : db.get('k'));
-      await repeat(cluster, 90_000, readAndWrite);
-      const before = questions();
-      await repeat(cluster, 60_000, readAndWrite);
-      expect(questions() - before).toBe(6);
-      slowDown();
-      await repeat(cluster, 3_500, readAndWrite);
-      expect(questions() - before).toBeGreaterThan(7);
-    },
-    { options: { read: 'stale' } },
-  ));
 
 it('does not take a delay that has just begun for distance', () =>
   inCluster(
@@ -233,16 +316,3 @@ it('does not take a delay that has just begun for distance', () =>
     },
     { options: { read: 'stale' } },
   ));
-
-it('interrupts a busy pipeline to members that are far apart only every 10 s', () =>
-  inCluster(async (cluster) => {
-    const { db, questions } = await onFollower(cluster);
-    for (const from of cluster.nodes)
-      for (const to of cluster.nodes) cluster.world.network.between(from.host, to.host, { ...calm, delayMs: [50, 50] });
-    await db.get('k');
-    const calls: Promise<unknown>[] = [];
-    for (; calls.length < 300; await cluster.sleep(50)) calls.push(db.get('k'));
-    await Promise.all(calls);
-    // The first question is free, because no reply is outstanding yet.
-    expect(questions()).toBe(2);
-  }));

@@ -383,7 +383,7 @@ describe('flow control', () => {
     expect(whileStalled(host)).toMatchObject([{ prevIndex: 6, commit: 6, entries: [] }]);
   });
 
-  test('a stalled follower learns of commits only when it is nudged, until it shows progress', () => {
+  test('a stalled follower learns of commits from each append', () => {
     const host = settledLeader(new Host());
     const commitWithNextEntry = () => {
       const index = host.propose(sized(1))!;
@@ -395,9 +395,7 @@ describe('flow control', () => {
     expect(commitWithNextEntry()).toEqual([2, 1]);
     expect(whileStalled(host).at(-1)!.commit).toBe(2);
     commitWithNextEntry();
-    expect(commitWithNextEntry()).toEqual([2, 1]);
-    expect(only('append', host.step(ack(host, 2, 2)))).toMatchObject([{ to: 2, prevIndex: 4, commit: 4 }]);
-    expect(commitWithNextEntry()).toEqual([2, 4]);
+    expect(commitWithNextEntry()).toEqual([2, 3]);
   });
 
   test('a stalled follower gets a quarter of the limit on bytes in flight', () => {

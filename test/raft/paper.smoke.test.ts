@@ -633,6 +633,15 @@ describe('stability', () => {
     expect(host.step(request(host, 3, 9))).toMatchObject([{ type: 'voteResponse', term: 9, granted: true }]);
   });
 
+  test('dissertation §4.2.3 a leader that resigns asks for votes at once, and its followers do not ignore it', () => {
+    const leader = settledLeader(new Host());
+    leader.raft.resign();
+    expect(leader.iterate()).toMatchObject([2, 3].map((to) => ({ type: 'vote', to, term: 2, pre: true })));
+    const follower = new Host();
+    follower.step(heartbeat(follower, 2, 1));
+    expect(follower.step(request(follower, 2, 2, { pre: true }))).toMatchObject([{ granted: true }]);
+  });
+
   test('dissertation §4.2.3 a leader that a majority answers is not deposed by a vote request', () => {
     const host = settledLeader(new Host());
     expect(host.step(request(host, 3, 9, { lastIndex: 9, lastTerm: 1 }))).toEqual([]);

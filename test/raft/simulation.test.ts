@@ -64,7 +64,8 @@ test('a cluster under faults keeps every safety property of figure 3, answers no
 });
 
 test("a cluster under faults keeps Raft's safety properties over 5,000 ticks", () => {
-  const seeds = sized(8, 40);
+  // A few seeds make most of the membership changes, so fewer would miss the minimum by chance.
+  const seeds = 40;
   const counts = runAll(100_001, seeds, 5000);
   expect(counts.commits).toBeGreaterThan(1_250 * seeds);
   expect(counts.changes).toBeGreaterThan(10 * seeds);

@@ -38,11 +38,11 @@ class Sealer {
 function setUp() {
   const store = new Sealer();
   const sent: { sequence: number; record: Uint8Array }[] = [];
-  const state = { way: 'sent' as 'sent' | 'proposed' | 'no-leader' };
+  const state = { way: 'sent' as 'sent' | 'proposed' | 'waits' };
   const outbox = new Outbox(
     fake(store),
     ({ sequence, record }) => {
-      if (state.way === 'no-leader') return 'no-leader';
+      if (state.way === 'waits') return 'waits';
       // A leader fills in the header of the record.
       if (state.way === 'proposed') {
         expect(record.subarray(0, HEADER_BYTES).every((b) => b === 0)).toBe(true);
@@ -136,7 +136,7 @@ describe('the outbox', () => {
 
   it('waits while there is no leader, and then sends in order', () => {
     const { outbox, state, write, sequences } = setUp();
-    state.way = 'no-leader';
+    state.way = 'waits';
     write(0);
     write(0);
     expect(sequences()).toEqual([]);
@@ -161,7 +161,7 @@ describe('the outbox', () => {
   it('a timed-out entry gets a definite error if it was never sent, and an unknown outcome otherwise', () => {
     const { outbox, store, sent, state, write, sequences } = setUp();
     write(0);
-    state.way = 'no-leader';
+    state.way = 'waits';
     write(10);
     write(20);
     sequences();

@@ -1,12 +1,9 @@
 /**
  * Moves a client from a working node to a better one. There are two reasons to look for one:
  *
- * - Its node reports that it is slower than the other members (lateness.ts). Any faster member will do.
+ * - Its node says that it is slower than the other members (src/protocol/notices.ts). Any faster member will do.
  * - Its node is distant, and is not its *home node*, the first of its addresses. It returns if the home node has caught
  *   up, answers a greeting in half the time, and is not much slower at writing.
- *
- * A node with stale reads answers them by itself, however slow it is at writing. So the client's share of reads can
- * keep it at a near node, or bring it back.
  *
  * Either way, a node is measured with real writes (`timeWrites`), and the client then *recalls* its connections, which
  * finish their calls before they reconnect.
@@ -21,6 +18,7 @@ import { greetingTimeoutMs } from './discovery.js';
 import type { FoundNode } from './greeting.js';
 import type { Members } from './members.js';
 import type { Platform, Timer } from './platform.js';
+import { isError } from './reply-kinds.js';
 
 /** A node that answers a greeting faster than this is near enough. */
 const nearMs = 10;
@@ -28,16 +26,12 @@ const nearMs = 10;
 const returnPauseMs = 5_000;
 const leavePauseMs = 2_000;
 const maxPauseMs = 60_000;
-const statusPauseMs = 1_000;
 /** The time that the home node gets to apply what the distant node had applied. */
 const catchUpMs = 500;
-/** The share of reads is an average over about this many calls. */
-const recentCalls = 100;
 
 type TriedNode = FoundNode & { readonly writeMs: number };
 
-const isHealthy = ({ slowMs }: FoundNode): boolean => !slowMs;
-const isUsable = (found: FoundNode): boolean => found.stale || isHealthy(found);
+const isHealthy = ({ isSlow }: FoundNode): boolean => !isSlow;
 
 /** A pause that doubles, and starts over once it has not been needed for a while. */
 class Backoff {
@@ -59,10 +53,7 @@ export class Placement {
   /** Connections from before these times are recalled: those to a slow node, by its address, and all distant ones. */
   readonly #leftAtMs = new Map<string, number>();
   #returnedAtMs = Number.NEGATIVE_INFINITY;
-  #nextStatusMs = 0;
   #nextGreetingMs = 0;
-  #calls = 0;
-  #readShare = 0;
   /** No comparison starts while this is set. */
   #pendingStep: Timer | undefined;
 
@@ -87,30 +78,14 @@ export class Placement {
     return false;
   };
 
-  /** Whether a connection may ask for its node's status now. All connections share one request a second. */
-  mayAsk(nowMs: number): boolean {
-    if (nowMs < Math.max(this.#nextStatusMs, this.#leaving.untilMs)) return false;
-    this.#nextStatusMs = nowMs + statusPauseMs;
-    return true;
-  }
-
-  countCall(isRead: boolean): void {
-    this.#calls = Math.min(this.#calls + 1, recentCalls);
-    this.#readShare += (Number(isRead) - this.#readShare) / this.#calls;
-  }
-
-  /** Whether a node's stale reads, which take `readMs`, save this client more time than its slower writes cost. */
-  #isBetterForReads(readMs: number, writeMs: number, other: TriedNode): boolean {
-    const savedMs = (other.stale ? other.greetingMs : other.writeMs) - readMs;
-    return savedMs >= nearMs && this.#readShare * savedMs > (1 - this.#readShare) * (writeMs - other.writeMs);
-  }
-
-  /** Leaves a node that calls itself slow, if another one writes in less than `waitMs`. Its STATUS took `replyMs`. */
-  leave({ wire: { address }, stale }: FoundNode, waitMs: number, replyMs: number): void {
-    if (this.#pendingStep) return;
-    this.#leaving.begin(this.#platform.now(), leavePauseMs);
-    this.#try(this.#members.others(address), isHealthy, (other) => {
-      if (other.writeMs >= waitMs || (stale && this.#isBetterForReads(replyMs, waitMs, other))) return;
+  /** Leaves a node that delays its clients by `slowMs`, if another one writes faster. To be called while it does. */
+  leave(node: FoundNode, slowMs: number): void {
+    const { address } = node.wire;
+    const nowMs = this.#platform.now();
+    if (this.#pendingStep || nowMs < this.#leaving.untilMs || this.hasLeft(node)) return;
+    this.#leaving.begin(nowMs, leavePauseMs);
+    this.#try(this.#members.others(address), (other) => {
+      if (other.writeMs >= node.greetingMs + slowMs) return;
       this.#members.tryFirst(other.wire.address);
       this.#leftAtMs.set(formatAddress(address), this.#platform.now());
     });
@@ -141,10 +116,9 @@ export class Placement {
    * stale reads, which it answers by itself, it is worth slower writes.
    */
   #returnIfAsFast(address: Address): void {
-    this.#try([address], isUsable, (distant) =>
-      this.#try([this.#home], isUsable, (home) => {
-        const isAsFast = !home.slowMs && home.writeMs < (home.stale ? 3 : 1.5) * distant.writeMs + nearMs;
-        if (!isAsFast && !(home.stale && this.#isBetterForReads(home.greetingMs, home.writeMs, distant))) return;
+    this.#try([address], (distant) =>
+      this.#try([this.#home], (home) => {
+        if (home.writeMs >= (home.stale ? 3 : 1.5) * distant.writeMs + nearMs) return;
         this.#members.tryFirst(this.#home);
         this.#returnedAtMs = this.#platform.now();
       }),
@@ -152,20 +126,16 @@ export class Placement {
   }
 
   #greet(address: Address, onAnswer: (found: FoundNode) => void): void {
-    this.#pendingStep = this.#members.inspect([address], isUsable, (found) => {
+    this.#pendingStep = this.#members.inspect([address], isHealthy, (found) => {
       this.#pendingStep = undefined;
       found?.wire.close();
       if (found) onAnswer(found);
     });
   }
 
-  /** Times writes at the first of these nodes that it `accepts`. */
-  #try(
-    addresses: readonly Address[],
-    accepts: (found: FoundNode) => boolean,
-    onAnswer: (tried: TriedNode) => void,
-  ): void {
-    this.#pendingStep = this.#members.inspect(addresses, accepts, (found) => {
+  /** Times writes at the first of these nodes that is healthy. */
+  #try(addresses: readonly Address[], onAnswer: (tried: TriedNode) => void): void {
+    this.#pendingStep = this.#members.inspect(addresses, isHealthy, (found) => {
       this.#pendingStep =
         found &&
         timeWrites(this.#platform, found, (writeMs) => {
@@ -178,7 +148,7 @@ export class Placement {
 
 /**
  * Opens and closes a retry session. Both go through the log, but change no key. Reports the longer time, which is
- * infinite without a reply, and closes the connection.
+ * infinite after an error or without a reply, and closes the connection.
  */
 function timeWrites(platform: Platform, { wire }: FoundNode, done: (ms: number) => void): Timer {
   const lines = ['SESSION\n', 'SESSION CLOSE\n'];
@@ -199,7 +169,7 @@ function timeWrites(platform: Platform, { wire }: FoundNode, done: (ms: number) 
     if (lines.length > 0) wire.send(Buffer.from(lines.shift()!));
     else finish(longestMs);
   };
-  wire.on({ reply: sendNext, closed: () => finish() });
+  wire.on({ reply: (line) => (isError(line) ? finish() : sendNext()), closed: () => finish() });
   sendNext();
   return { cancel };
 }

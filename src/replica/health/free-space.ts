@@ -10,7 +10,7 @@
  *
  * A member with a full disk continues as long as it can store what the leader sends. After that it is *cut off*: it
  * receives nothing new until it has free space. So it immediately refuses writes, and reads that need entries that it
- * lacks, instead of letting each wait for its timeout.
+ * lacks, instead of letting each wait for its timeout. To clients it looks like a node without a leader.
  *
  * Nodes send both reports when they change, when a link comes up, and every second while there is less free space than
  * the largest entry takes, because a message may be lost. A member also reports to each new leader, which answers with
@@ -33,7 +33,7 @@ import { hasCommands } from '../../store/store.js';
 import type { EntrySpace, SpaceNotice } from '../../transport/types.js';
 import type { Consensus } from '../consensus.js';
 import type { ReplicaCore } from '../host.js';
-import type { Outbox } from '../outbox.js';
+import type { Outbox, SpaceRefusal } from '../outbox.js';
 
 interface Dependencies extends Pick<ReplicaCore, 'id' | 'log' | 'store' | 'options' | 'wake'> {
   readonly capacity: { readonly ownCapacityBytes: number; readonly arenaLimit: number };
@@ -94,6 +94,11 @@ export class ClusterSpace {
     if (this.isCutOff) return 'all';
     if (this.#acceptedSizes.entryBytes > 0) return undefined;
     return this.#acceptedSizes.deletionBytes > 0 ? 'data' : 'all';
+  }
+
+  /** The reason for a refused write. Clients leave a node that is cut off, as they leave one without a leader. */
+  get refusal(): SpaceRefusal {
+    return this.isCutOff ? 'no-leader' : 'disk-full';
   }
 
   /** Sends this node's report to the leader, if another node leads. */
@@ -208,7 +213,7 @@ export class ClusterSpace {
 
   /** Called when the accepted sizes or `isCutOff` change. */
   #onAcceptanceChanged(): void {
-    this.#replica.store.acceptOnlyDeletions(this.refuses !== undefined);
+    this.#replica.store.acceptOnlyDeletions(this.refuses !== undefined && !this.isCutOff);
     this.#replica.wake();
   }
 

@@ -29,6 +29,8 @@ export class Connection {
   /** Bytes read since the store began to hold the slot. */
   readAheadBytes = 0;
   clogged = false;
+  /** The store's output so far ends within a line. */
+  isWithinLine = false;
   /** Input that has not been passed to the store yet, or undefined if there is none. */
   backlog: Backlog | undefined;
   /**

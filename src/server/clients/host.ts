@@ -25,7 +25,7 @@ export interface ConnectionHost {
     flushed(): void;
   };
   answerClient(line: string, socket: Socket, answer: (line: string) => void, release: () => boolean): void;
-  controlReply(code: number, client: Client): { reply: string; quit: boolean };
+  controlReply(code: number, client: Client, shared: { status: string | undefined }): { reply: string; quit: boolean };
   execute(client: Client, requests: readonly Submitted[]): Promise<string>;
   forget(client: Client): void;
   redisReply(client: Client, args: readonly string[]): string | Promise<string>;

@@ -34,6 +34,7 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
+const newline = 10;
 const clogThresholdBytes = 1024 ** 2;
 /** A subscriber with more unread output than this loses its connection, as in Redis. */
 const maxPushedBytes = 32 * 1024 ** 2;
@@ -73,6 +74,7 @@ export class Output {
     this.messages.flush(connection);
     if (connection.client!.replies !== 'on') return;
     connection.socket.writeCopy(bytes, start, end);
+    connection.isWithinLine = bytes[end - 1] !== newline;
     this.#afterWrite(connection, end - start);
   }
 

@@ -439,7 +439,7 @@ describe('a full disk', () => {
     expect(await cluster.ask(leader, 'SET news 1')).toBe('OK');
     for (const line of ['SET a 1', 'GET news', 'INCR a', 'BEGIN']) {
       const asked = cluster.now;
-      expect(await client.ask(line, 20_000)).toMatch(/^ERR disk-full the disk of this node/);
+      expect(await client.ask(line, 20_000)).toMatch(/^ERR no-leader /);
       slowest = Math.max(slowest, cluster.now - asked);
     }
     expect(slowest).toBeLessThan(250);

@@ -67,6 +67,7 @@ describe('readiness', () => {
       store,
       snapshots,
       consensus: { raftForInput: () => raft },
+      freeSpace: { isCutOff: false },
       rejoining: { refusesClients: false },
       versions: { allowsWrites: true },
     };
@@ -77,6 +78,8 @@ describe('readiness', () => {
     expect(readiness.notReadyReason).toBeUndefined();
     parts.versions.allowsWrites = false;
     expect(readiness.notReadyReason).toBe('the leader has not raised the data version yet, so writes wait');
+    parts.freeSpace.isCutOff = true;
+    expect(readiness.notReadyReason).toBe('the disk of this node is full, and it has fallen behind');
     parts.rejoining.refusesClients = true;
     expect(readiness.notReadyReason).toBe('this node was restored, and waits for the other nodes');
     parts.rejoining.refusesClients = false;
