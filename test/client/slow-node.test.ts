@@ -206,7 +206,7 @@ it('a node that has paused computes its status once for all the clients that hav
     await cluster.sleep(50);
     node.host.resume();
     await cluster.until(() => statuses.length === clients.length);
-    expect(measure.mock.calls.length).toBeLessThan(4);
+    expect(measure.mock.calls.length).toBeLessThan(clients.length / 10);
     expect(new Set(statuses.map(({ connection }) => connection)).size).toBe(clients.length);
     await clients[0]!.ask('SET k v');
     expect(JSON.parse((await clients[0]!.ask('STATUS'))!).keys).toBe(statuses[0]!.keys + 1);

@@ -52,7 +52,7 @@ async function checkOutage(stage: Stage, random: SeededRandom, outage: Outage): 
   await sleep(random.between(...outageMs));
   heal();
   const askedAt = world.now;
-  if ((await db.get(`${key}/${shortMs}`)) !== null)
+  if ((await db.get(`${key}/${shortMs}`)) !== undefined)
     throw new Violation('expiry', `a key that lives ${shortMs} ms is there after ${askedAt - acknowledgedAt} ms`);
   const lostMs = longMs - (await db.command<number>('PTTL', `${key}/${longMs}`));
   if (lostMs > world.now - sentAt + 1 || lostMs < askedAt - acknowledgedAt - maxLagMs)
