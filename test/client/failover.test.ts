@@ -59,11 +59,11 @@ function observed(cluster: SimCluster, isHeld = (_packet: string) => false) {
 }
 
 describe('a client', () => {
-  it('retries a read that a node refuses because its disk is full', async () => {
+  it('retries a read that a node refuses because it has no leader', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);
       await db.set('a', '1');
-      Object.assign(seen, { refused: /GET .*/, refusal: 'ERR disk-full nothing was done' });
+      Object.assign(seen, { refused: /GET .*/ });
       expect([await db.get('a'), seen.refused]).toEqual(['1', undefined]);
       await db.close();
     });
@@ -153,7 +153,7 @@ describe('a client', () => {
       cluster.restart(node);
       await db.increment('n');
       const other = cluster.client(node);
-      await other.ask(seen.packets.find((packet) => packet.startsWith('SESSION '))!.trim());
+      await other.ask(seen.packets.join('').match(/^SESSION .*/m)![0]);
       expect(await other.ask('SESSION CLOSE')).toBe('OK');
       expect(await Promise.all([db.increment('n'), db.increment('n'), db.get('n')])).toEqual([3, 4, '4']);
     });
