@@ -2,7 +2,7 @@
 import { STATUS_CODES } from 'node:http';
 import { Duplex } from 'node:stream';
 import type { Socket, Tls } from '../env/env.js';
-import { TLS_HANDSHAKE } from '../protocol/sniff.js';
+import { TLS_HANDSHAKE } from '../protocol/connections/sniff.js';
 import type { ClientMemory } from '../server/clients/memory/client-memory.js';
 import { type Holder, Lease } from '../server/clients/memory/pool.js';
 import { HttpError, keepAliveSeconds, minBytesPerSecond, transferSeconds } from './limits.js';

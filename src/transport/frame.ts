@@ -32,7 +32,7 @@
 import { getU32, putU32 } from '../base/bytes.js';
 import type { Socket } from '../env/env.js';
 import type { Crc32c } from '../log/types.js';
-import { PEER_MAGIC } from '../protocol/sniff.js';
+import { PEER_MAGIC } from '../protocol/connections/sniff.js';
 
 export { PEER_MAGIC };
 

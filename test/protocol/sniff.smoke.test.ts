@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { PEER_MAGIC, SNIFF_BYTES, sniff } from '../../src/protocol/connections/sniff.js';
 import { lineCommands as commands } from '../../src/protocol/line-commands.js';
-import { PEER_MAGIC, SNIFF_BYTES, sniff } from '../../src/protocol/sniff.js';
 import { PEER_MAGIC as TRANSPORT_MAGIC } from '../../src/transport/transport.js';
 
 const latin1 = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'latin1'));

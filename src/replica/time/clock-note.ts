@@ -1,6 +1,7 @@
 /**
  * The file `clock`, by which a restarted member measures how long it was stopped (outages.ts). It is one line, padded
- * with spaces to a sector: a CRC32C of the rest, a term, and that term's log time minus this machine's wall clock in ms.
+ * with spaces to a sector: a CRC32C of the rest, a term, and that term's log time minus this machine's wall clock in
+ * ms.
  *
  * The difference stays the same while a leader leads, so the file is written only for a new term, after a pause of log
  * time, and after the wall clock was set. Nothing waits for the write. Without a valid file, a member measures nothing.

@@ -3,8 +3,8 @@
  *
  * Each member carries the log time of its last entry forward by its own clock, which gives its *estimate* of the
  * present log time. Members never compare clocks, which may differ by years. A running member uses a clock that nobody
- * sets; only a restarted one depends on its wall clock (clock-note.ts). Answers to vote requests carry the estimates, so
- * a new leader stamps its first entry with the time that a majority has reached, before any read or write. A leader
+ * sets; only a restarted one depends on its wall clock (clock-note.ts). Answers to vote requests carry the estimates,
+ * so a new leader stamps its first entry with the time that a majority has reached, before any read or write. A leader
  * that has stood still stands for election again.
  *
  * Invariants:

@@ -1,9 +1,10 @@
 /**
- * Tells the connections that have asked when this node begins or ceases to be slow (src/protocol/notices.ts).
+ * Tells the connections that have asked when this node begins or ceases to be slow
+ * (src/protocol/connections/notices.ts).
  *
  * Invariants: a connection hears of each change once, and never within a reply.
  */
-import { slowNotice } from '../../protocol/notices.js';
+import { slowNotice } from '../../protocol/connections/notices.js';
 import type { Connections } from './connections.js';
 
 /** To be called every second. `slowMs` is 0 while the node is not slow. */

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NodeOptions } from '../../../src/config/options.js';
 import { nodeUri } from '../../../src/protocol/certificate-names.js';
-import { maxVirtualConnections, windowBytes } from '../../../src/protocol/multiplex.js';
+import { maxVirtualConnections, windowBytes } from '../../../src/protocol/connections/multiplex.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
 
 const MIB = 1024 ** 2;

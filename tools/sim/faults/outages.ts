@@ -1,7 +1,7 @@
 /**
- * Long outages, during which the wall clock of node 1 jumps forward. Afterwards a key whose time has passed must be gone
- * at the first read, and another must have lost neither more than the real time, nor much less. That needs an otherwise
- * healthy cluster, so only scenarios have these faults.
+ * Long outages, during which the wall clock of node 1 jumps forward. Afterwards a key whose time has passed must be
+ * gone at the first read, and another must have lost neither more than the real time, nor much less. That needs an
+ * otherwise healthy cluster, so only scenarios have these faults.
  */
 import type { SimNode } from '../../../src/sim/cluster.js';
 import type { SeededRandom } from '../../../src/sim/random.js';

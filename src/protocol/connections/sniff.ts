@@ -11,8 +11,8 @@
  * - the verdict does not depend on how the bytes were split into chunks;
  * - the verdict on more than SNIFF_BYTES bytes is never `needsMoreBytes`.
  */
-import { CLUSTER_LINE_BYTES, CLUSTER_PREFIX } from './cluster.js';
-import { lineCommands } from './line-commands.js';
+import { CLUSTER_LINE_BYTES, CLUSTER_PREFIX } from '../cluster.js';
+import { lineCommands } from '../line-commands.js';
 import { MULTIPLEX_LINE } from './multiplex.js';
 
 /** The first bytes of a peer's connection. No command can begin with 0xd1. */
