@@ -161,7 +161,7 @@ export async function execOf(
 
 /** Library changes run after the other commands of their EXEC, so a later FCALL would run the old code. */
 const changesLibraries = (command: Args): boolean =>
-  isNamed(command[0]!, 'function') && subcommandNamed(command)?.needs === 'write';
+  isNamed(command[0]!, 'function') && subcommandNamed(command)?.needs === 'functions';
 const staleFunctionError = new Failure(
   'ERR FCALL cannot follow a change of libraries in one EXEC; change them before MULTI',
 );

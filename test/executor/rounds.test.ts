@@ -140,7 +140,7 @@ describe('rounds', () => {
     const long = line(2, "redis.call('incr', 'n') return ('x'):rep(2000)");
     expect([await first.ask(short), await second.ask(short)]).toEqual(['(integer) 1', '(integer) 1']);
     expect(await first.ask(long)).toHaveLength(2_002);
-    expect(await second.ask(long)).toMatch(/^UNKNOWN lost /);
+    expect(await second.ask(long)).toBe(`"${'x'.repeat(2_000)}"`);
     expect(await second.ask('SEQ 3 EVALSHA 00 0')).toMatch(/^ERR no-script /);
     expect(await second.ask('SEQ 4 ORDERED DECR n')).toBe('(integer) 1');
   });

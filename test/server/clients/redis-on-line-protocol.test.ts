@@ -127,7 +127,7 @@ it('a Redis command with SEQ runs only once, even if it is retried on another no
     'OK',
     'OK',
     ...kept,
-    expect.stringMatching(/^UNKNOWN lost /),
+    first.at(-1),
     '"12"',
   ]);
 });
