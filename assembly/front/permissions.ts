@@ -60,7 +60,8 @@ function replyWithRefusal(c: Connection, refusal: u32, name: usize, length: u32)
   if (refusal == NOT_COMMAND) return replyWithArg(c, Msg.MAY_NOT_RUN, name, length);
   if (refusal == NOT_SUBCOMMAND) return replyWithArg(c, Msg.MAY_NOT_RUN, OWN + F_SCRATCH, writeSubcommandName());
   if (refusal == NOT_LOGGED_IN) return replyWith(c, Msg.NOT_LOGGED_IN);
-  if (refusal == NOT_LISTING) return replyWith(c, Msg.MAY_NOT_LIST);
+  // MAY_NOT_LIST advises the line protocol's KEYS.
+  if (refusal == NOT_LISTING) return replyWith(c, (c.flags & Flag.RESP) == 0 ? Msg.MAY_NOT_LIST : Msg.MAY_NOT_WATCH);
   return replyWith(c, refusal == NOT_KEY ? Msg.MAY_NOT_USE_KEY : Msg.MAY_NOT_USE_CHANNEL);
 }
 

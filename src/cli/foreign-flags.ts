@@ -28,7 +28,7 @@ function foreignHint(command: Command, flag: string): string | undefined {
 }
 
 function dashHint(command: Command): string | undefined {
-  if (command.name() === 'lock') return 'put -- before the command to run';
+  if (['lock', 'register'].includes(command.name())) return 'put -- before the command to run';
   const takesKeys = command.registeredArguments.some((argument) => ['key', 'keys', 'prefix'].includes(argument.name()));
   return takesKeys ? 'put -- before a key or value that begins with a dash' : undefined;
 }

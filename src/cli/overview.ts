@@ -17,6 +17,9 @@ const examples = `Examples:
 
 /** Replaces commander's layout, which lists the options before the commands. `isBrief` leaves them out. */
 export function formatOverview(program: Command, help: Help, isBrief: boolean): string {
+  // The longest term sets the width of the first column.
+  const termOf = help.subcommandTerm.bind(help);
+  help.subcommandTerm = (command) => termOf(command).replace('<value> <command...>', '<value> …');
   const width = help.padWidth(program, help);
   const [commands, options] = [help.visibleCommands(program), help.visibleOptions(program)];
   const commandLine = (command: Command) =>

@@ -3,7 +3,7 @@ import { closeLostTerminalAtExit, isolateOutputs } from './outputs.js';
 
 async function start(): Promise<void> {
   // Do this before importing anything else, because a module may use stdout or stderr while it loads.
-  isolateOutputs(process.argv[2] === 'lock');
+  isolateOutputs(process.argv[2] === 'lock' || process.argv[2] === 'register');
   closeLostTerminalAtExit();
   const { run } = await import('./program.js');
   const { detectInvocation } = await import('../terminal/call.js');

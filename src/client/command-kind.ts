@@ -1,6 +1,6 @@
 /** Classifies a line before it is sent: whether a client may send it twice, and what it does to a transaction. */
 
-import type { CommandSet } from '../protocol/command-sets/command-set.js';
+import { CommandSet } from '../protocol/command-sets/command-set.js';
 import { popsWithTimeoutFirst, popsWithTimeoutLast, streamReads } from '../protocol/command-sets/execution.js';
 import { CommandClass } from '../protocol/commands.js';
 import { lineCommands } from '../protocol/line-commands.js';
@@ -106,6 +106,7 @@ const blockingTimeouts: readonly (readonly [names: CommandSet, timeout: RegExp, 
   [popsWithTimeoutLast, /[\s"]([^\s"]{1,64})"?\s{0,64}$/, 1_000],
   [popsWithTimeoutFirst, /MPOP"?\s+"?([^\s"]+)/i, 1_000],
   [streamReads, /[\s"]BLOCK"?\s+"?(\d+)/i, 1],
+  [new CommandSet('acquire'), /[\s"]WAIT"?\s+"?([1-9]\d*)/i, 1],
 ];
 
 /** How long a line may block; Infinity for a timeout of 0. */

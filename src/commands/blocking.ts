@@ -1,6 +1,6 @@
 /**
  * The blocking pops. Each runs its non-blocking form, and asks to wait if that finds nothing. The node that received
- * the request does the waiting (../executor/waiters.ts).
+ * the request does the waiting (../executor/waiting/waiters.ts).
  */
 
 import type { Command, Family } from './arguments.js';

@@ -3,6 +3,7 @@
 import type { Difference, Rope } from '../base/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { PAGE_KEY_BYTES, pageBytesOf, type ValueType } from '../store/collections.js';
+import type { Quarters } from '../store/reserve.js';
 import { residentSize } from '../store/resident.js';
 import { logicalSize } from '../store/store.js';
 import { SortedKeys } from './listing/sorted-keys.js';
@@ -12,6 +13,8 @@ export interface Item {
   readonly value: string;
   readonly type: ValueType;
   readonly deadline: number;
+  /** The same for two keys only if one request has written both. Negative while that request is in the buffer. */
+  readonly revision?: number;
   /** A rope with the same bytes as `value`, created on the first edit (collections/large-strings.ts). */
   rope?: Rope | undefined;
 }
@@ -58,6 +61,10 @@ export class Layer {
     this.#itemCount += item ? 1 : -1;
     if (item) this.#sortedKeys?.add(key);
     else this.#sortedKeys?.delete(key);
+  }
+
+  get deletedCount(): number {
+    return this.items.size - this.#itemCount;
   }
 
   get sorted(): SortedKeys {
@@ -138,6 +145,37 @@ export interface PageEffect {
   /** The new contents, or null if the page is deleted. */
   readonly value: string | null;
   readonly old?: string | undefined;
+}
+
+/** The changes made by one request. The request counts as a write if `wipes` is set or there are effects. */
+export interface Changes {
+  /** True if all keys are deleted before the effects are applied. */
+  readonly wipes: boolean;
+  /** One effect per changed key. */
+  readonly effects: readonly Effect[];
+  /** One effect per changed page. The head of its collection is among `effects`. */
+  readonly pages: readonly PageEffect[];
+  /** Records for the trash: subtrees that were cut off. The heads of their collections are among `effects`. */
+  readonly trash: readonly string[];
+  readonly messages: readonly Message[];
+  /** The distinct FLUSHALL, FLUSHDB and SWAPDB commands that the request ran, for the audit trail. */
+  readonly flushes?: readonly string[] | undefined;
+  /** The encoded events (events.ts). A request that creates and deletes a key has events but no effects. */
+  readonly events: string;
+  /** Total size of the keys and values written. Deletions do not count, as the existing data bounds them. */
+  readonly bytes: number;
+  /** The change in logical bytes, which may be negative. Bytes freed by a wipe are not counted. */
+  readonly growth: number;
+  /** The net and gross growth in resident bytes (see `Totals`). */
+  readonly residentGrowth: number;
+  readonly grossResidentGrowth: number;
+  /** True if the request only deletes keys and shrinks collections, so it is allowed on a full disk. */
+  readonly onlyDeletes: boolean;
+  /**
+   * How many quarters of the reserve above the memory limit the request may use. A request gets a share if it consumes
+   * a queue, adds no data, or has `allow-oom`.
+   */
+  readonly quarters: Quarters;
 }
 
 const residentBytesOf = (key: string, length: number | undefined): number =>

@@ -23,8 +23,8 @@ import { isStreamable } from './long/streamed-read.js';
 import { encodeReply, replyWithoutEffects } from './replies.js';
 import { type Call, type Progress, parseBlocked, partsOf } from './request.js';
 import { route } from './routing.js';
-import { type Wait, waitOf } from './wait.js';
-import { clientLeft } from './waiters.js';
+import { type Wait, waitOf } from './waiting/wait.js';
+import { clientLeft } from './waiting/waiters.js';
 
 type State =
   | { readonly name: 'sending' }

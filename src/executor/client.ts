@@ -30,7 +30,7 @@ export interface Client {
   abortsExec: boolean;
   /** Set by READONLY: the client treats this node as a replica. */
   isReadOnly: boolean;
-  /** The client waits for an element (src/executor/waiters.ts). */
+  /** The client waits for an element (src/executor/waiting/waiters.ts). */
   isBlocked: boolean;
   /** Set by MONITOR. */
   isMonitor: boolean;

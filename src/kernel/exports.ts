@@ -15,7 +15,7 @@ export type KernelExports = {
   applied(): number;
   countKeys(time: number): number;
   earliestDeadline(): number;
-  findKeys(keyLen: number, isAfter: number, maxKeys: number, time: number): number;
+  findKeys(keyLen: number, start: number, maxKeys: number, time: number): number;
   findValue(keyLen: number, kind: number, time: number, pinnedRevision: number, omitsValue: number): number;
   keyPosition(keyLen: number): number;
   logTime(): number;

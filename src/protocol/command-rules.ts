@@ -61,6 +61,11 @@ const counterparts: Readonly<Record<string, string>> = {
   SETPX: 'set',
   SETKEEP: 'set',
   STAMP: 'set',
+  ACQUIRE: 'set',
+  LEASE: 'set',
+  RENEW: 'pexpire',
+  RELEASE: 'del',
+  LOCKINFO: 'get',
 };
 
 /** The name by which rules allow or deny a command, which is given in upper case. */

@@ -30,7 +30,7 @@ function usageOf({ usage, subcommands, arity }: RedisCommand): string {
 
 /** Transactions accept commands with keys. Scripts are atomic already, and listings would need range checks. */
 export const worksInTransaction = (row: RedisCommand): boolean =>
-  isExecutable(row) && row.keys.length > 0 && row.needs !== 'script';
+  isExecutable(row) && row.keys.length > 0 && row.needs !== 'script' && !row.flags.includes('no_multi');
 
 function asCommand(row: RedisCommand): Command {
   return {

@@ -23,6 +23,8 @@ const SHORT_KEY_BYTES = 32;
 /** Maximum and minimum number of keys that one kernel call examines. */
 const MAX_EXAMINED = 1_024;
 const MIN_EXAMINED = 16;
+/** Where a listing begins, relative to its key. Must match assembly/order/walk.ts. */
+const Start = { from: 0, after: 1, before: 3 } as const;
 /** Keys are sampled in groups of this many neighbours, which share one index search. */
 const SAMPLED_RUN = 8;
 /** A small offset for key index positions: larger than their rounding error, smaller than the gap between two keys. */
@@ -63,24 +65,30 @@ export class WasmKeys {
     return length < 0 ? undefined : this.kernel.u8.subarray(at, at + length);
   }
 
-  /** See `Store.keys`. */
-  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): string[] {
+  /** See `Store.keys` and `Store.keysBefore`. */
+  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip, isReverse = false): string[] {
     const { u32 } = this;
     const argsWordIndex = this.argsAt / 4;
     const keys: string[] = [];
     let isAfter = from.length > MAX_STORED_KEY_BYTES;
     let skippedCount = 0;
-    for (let start = from, minBatchSize = MIN_EXAMINED; keys.length < limit; minBatchSize *= 2, isAfter = true) {
+    const isBeyond = (key: string): boolean => (isReverse ? key < from : to !== '' && key >= to);
+    for (
+      let start = isReverse ? to : from, minBatchSize = MIN_EXAMINED;
+      keys.length < limit;
+      minBatchSize *= 2, isAfter = true
+    ) {
       const batchSize = Math.min(Math.max(limit - keys.length, minBatchSize), MAX_EXAMINED);
-      const foundCount = this.kernel.exports.findKeys(this.putKey(start), isAfter ? 1 : 0, batchSize, timeMs);
+      const mode = isReverse ? Start.before : isAfter ? Start.after : Start.from;
+      const foundCount = this.kernel.exports.findKeys(this.putKey(start), mode, batchSize, timeMs);
       for (let i = 1; i <= foundCount && keys.length < limit; i++) {
         const key = this.text(u32[argsWordIndex + 2 * i]!, u32[argsWordIndex + 2 * i + 1]!);
-        if (to !== '' && key >= to) return keys;
+        if (isBeyond(key)) return keys;
         keys.push(key);
       }
       if (u32[argsWordIndex] === 0) break;
       start = this.text(u32[argsWordIndex]!, u32[argsWordIndex + 1]!);
-      if (to !== '' && start >= to) break;
+      if (isBeyond(start)) break;
       skippedCount += batchSize - foundCount;
       if (skippedCount < SKIPPED_KEYS || keys.length === limit) continue;
       if (onSkip?.(`${start}\0`)) break;

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, freePort, program, quickStart, until } from '../support/cluster.js';
+import { Cluster, freePort, Program, program, quickStart, until } from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
 
 let cluster: Cluster;
@@ -123,7 +123,9 @@ it.concurrent.each([
     d lock ${name} -- sh -c 'echo > ${name}.held; read go < ${name}.go; ${printMode}' &
     read held < ${name}.held; d ${other}; wait
   } ${kind === 'pipe' ? '2>&1 | cat' : ''}`);
-  await until('both run', 60_000, async () => (await client.ask(`COUNT ${name}`)) === '(integer) 2');
+  // A waiter has two keys.
+  const count = other.startsWith('lock') ? 3 : 2;
+  await until('both run', 60_000, async () => (await client.ask(`COUNT ${name}`)) === `(integer) ${count}`);
   await writeFile(path('go'), '\n');
   await until('the lock is free', 60_000, async () => (await client.ask(`COUNT "${name}\\u0000"`)) === '(integer) 0');
   await client.ask(`RPUSH ${name}-list end`);
@@ -186,4 +188,49 @@ it('lock stores the host, pid and label of its holder', async () => {
   const cli = '"$NODE" "$MAIN" cli --at "$DISTRIBUTED_AT"';
   const page = await shell(`echo RANGE named namee VALUES | d lock named --label May -- ${cli}`);
   expect(JSON.parse(page).entries[0][1]).toMatch(/^\d{16} holder:\{"host":".+","pid":\d+,"label":"May"\}$/);
+});
+
+it('set --if-revision writes only at that revision', async () => {
+  await client.ask('SET cas a');
+  const [[, revision]] = JSON.parse(await client.ask('ENTRY cas')).entries;
+  const set = (value: string) => `d set cas ${value} --if-revision ${revision} --ttl 1h; echo $?`;
+  expect(await shell(`${set('b')}; ${set('c')}; d get cas`)).toBe('0\n1\nb');
+  expect(await client.ask('TTL cas')).toMatch(/^\(integer\) 3\d{3}$/);
+});
+
+it('locks shows the holders and waiters of a semaphore, and releases only the one that is named', async () => {
+  const acquire = (n: number) => client.ask(`ACQUIRE pool ${`${n}`.repeat(24)} 600000 PERMITS 2 WAIT 0 WITHTOKEN`);
+  const tokens = [];
+  for (const n of [1, 2, 3]) tokens.push(Number(/\d+/.exec(await acquire(n))));
+  await client.ask(`LEASE pooled up ${'1'.repeat(24)} 600000`);
+  const states = async (script: string) => (await shell(script)).match(/(?<="name":"pool.*"state":")\w+/g);
+  expect(await states('d locks --json')).toEqual(['holds', 'holds', 'waits']);
+  expect(await shell('d lock pool --permits 2 --wait 0 -- true; echo $?')).toMatch(/taken\n124\n$/);
+  expect(await shell('d lock pool --permits 4 --wait 0 -- echo ran')).toBe('ran\n');
+  expect(await shell('d locks pool --release; echo $?')).toMatch(/2 holders; choose one with --token\n2\n$/);
+  const release = `d locks pool --release --token ${tokens[0]}`;
+  expect(await shell(`${release}; ${release}; echo $?`)).toMatch(/^name +token +state.*\npool +\d+ +released\n1\n$/);
+  expect(await acquire(3)).toMatch(/^\[/);
+});
+
+it('lock --value campaigns in an election', async () => {
+  const output = await shell(
+    'd lock chief --value web-1 -- "$NODE" "$MAIN" locks chief --json; d locks chief; echo $?',
+  );
+  expect(output).toMatch(/^\{"name":"chief","token":\d+,"state":"holds","value":"web-1"\}\n1\n$/);
+});
+
+it('register keeps its key while the command runs, and deletes it as soon as it is told to stop', async () => {
+  const command = `sh -c '"$NODE" "$MAIN" get api/1; exit 7'`;
+  expect(await shell(`d register api/1 up -- ${command}; echo $?; d get api/1; echo $?`)).toBe('up7\n1\n');
+  expect(await shell('d register api/1 -- echo hello; echo $?')).toMatch(/takes a key and a value.*\n2\n$/);
+  const script = 'trap "echo draining" TERM; echo ready; until [ -e stop ]; do sleep 0.1; done';
+  const args = ['register', 'api/2', 'up', '--at', cluster.nodes[0]!.address, '--', 'sh', '-c', script];
+  const run = new Program(args, { cwd: cluster.directory });
+  await until('the start', 60_000, () => run.stdout.includes('ready'));
+  expect(await client.ask('GET api/2')).toBe('"up"');
+  run.signal('SIGTERM');
+  await until('the deletion', 10_000, async () => (await client.ask('GET api/2')) === '(nil)');
+  writeFileSync(join(cluster.directory, 'stop'), '');
+  expect([await run.finish(), run.stdout]).toMatchObject([{ code: 0 }, 'ready\ndraining\n']);
 });

@@ -389,7 +389,7 @@ it('tracing: the SDK exports one trace for a transaction that survives a failove
     SET: 'checkout',
     withLock: 'checkout',
     transaction: 'checkout',
-    DELEX: 'withLock',
+    RELEASE: 'withLock',
     COMMIT: 'transaction',
   };
   for (const [name, parent] of Object.entries(parents))

@@ -104,6 +104,6 @@ it('publishes no trace events for lock renewals, polls, heartbeats or local cach
     await cache.get('k');
     await cluster.sleep(5_000);
     await db.close();
-    expect(traces.map(({ operation }) => operation)).toEqual(['DELEX']);
+    expect(traces.map(({ operation }) => operation)).toEqual(['RELEASE']);
   });
 });

@@ -233,6 +233,8 @@ describe('locks', () => {
     const db = connect(cluster.node(1).address);
     const held = await db.lock('jobs/nightly');
     const waiting = db.lock('jobs/nightly');
+    // Neither the owner key of a lease nor the pointer of a waiter is a lock.
+    const registration = await db.register('jobs/runner', 'up');
     const list = () => served.post('locks', { prefix: '' });
     await until('one waits', 20_000, async () => (await list()).locks[0]?.waiting === 1);
     const before = await list();
@@ -245,6 +247,7 @@ describe('locks', () => {
     });
     await next.release();
     expect((await list()).locks).toEqual([]);
+    await registration.release();
     await db.close();
   });
 

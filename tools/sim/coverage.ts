@@ -85,6 +85,9 @@ export const workloads: readonly Workload[] = [
   ofWorkload('calls', { 'calls that mix a pipeline': 1.1 }, { name: 'mixed pipelines', condition: isKernelOnly }),
   ofWorkload('coordination', {
     locks: 1.1,
+    'locks of Redis clients': 1.1,
+    'leases of Redis clients': 1.1,
+    'writes under a lease': 1.1,
     'fenced writes': 1.1,
     'events watched': 1.1,
     'watch resets': 'rare',

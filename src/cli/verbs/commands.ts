@@ -1,4 +1,4 @@
-/** The command lines of the commands for shell scripts: `get`, `set`, `del`, `list`, `du`, `watch` and `lock`. */
+/** The command lines of the commands for shell scripts, such as `get`, `watch` and `lock`. */
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { exitOnErrorWith } from '../../terminal/report.js';
@@ -6,7 +6,17 @@ import { addAt, dbFlag } from '../at.js';
 import { hasUnit, msByUnit } from '../duration.js';
 import { option } from '../flag.js';
 import * as values from '../values.js';
-import type { DelFlags, DuFlags, ListFlags, LockFlags, SetFlags, VerbFlags, WatchFlags } from './flags.js';
+import type {
+  DelFlags,
+  DuFlags,
+  ListFlags,
+  LockFlags,
+  LocksFlags,
+  RegisterFlags,
+  SetFlags,
+  VerbFlags,
+  WatchFlags,
+} from './flags.js';
 
 type Finish = (code: number) => void;
 
@@ -16,6 +26,8 @@ const errorCode = 3;
 const lockErrorCode = 125;
 const rawHelp = 'write the keys of a table as they are, which can break its indexes';
 const dayMs = msByUnit.d;
+const revision = values.integer(0, Number.MAX_SAFE_INTEGER);
+const positive = values.integer(1, Number.MAX_SAFE_INTEGER);
 
 /** A duration parser that requires a unit. A bare number would be ms, but Redis and `flock` users mean seconds. */
 const durationWithUnit =
@@ -43,6 +55,8 @@ export function addVerbs(program: Command, finish: Finish): void {
   addDu(verb('du', 'show which prefixes and keys take the memory'), finish);
   addWatch(verb('watch', 'print the changes of keys as they happen'), finish);
   addLock(verb('lock', 'run a command on one machine at a time', lockErrorCode), finish);
+  addLocks(verb('locks', 'show who holds and awaits locks, or force a release'), finish);
+  addRegister(verb('register', 'keep a key set while a command runs', lockErrorCode), finish);
 }
 
 function addGet(command: Command, finish: Finish): void {
@@ -63,9 +77,14 @@ function addSet(command: Command, finish: Finish): void {
     .argument('[value]', 'put -- before a value that begins with -')
     .addOption(option('--ttl <time>', 'let the key expire after this time', durationWithUnit(1, 3_650 * dayMs)))
     .option('--if-absent', 'set the key only if it does not exist')
+    .addOption(
+      option('--if-revision <n>', 'set the key only if it has this revision (get --json)', revision).conflicts(
+        'ifAbsent',
+      ),
+    )
     .option('--raw', rawHelp)
     .option('--json', 'print {"key":…,"set":true}')
-    .addHelpText('after', help(examples, exitCodes('1 the key exists (--if-absent); ')))
+    .addHelpText('after', help(examples, exitCodes('1 the condition does not hold; ')))
     .action(async (key: string, value: string | undefined, flags: SetFlags) =>
       finish(await (await import('./keys.js')).runSet(key, value, flags)),
     );
@@ -101,7 +120,7 @@ function addList(command: Command, finish: Finish): void {
     .description('Prints the keys that begin with a prefix, one on each line, sorted by byte.')
     .argument('[prefix]', 'default: all keys')
     .option('--values', 'also print a tab and the value; leaves out collections')
-    .addOption(option('--limit <n>', 'print at most this many keys', values.integer(1, Number.MAX_SAFE_INTEGER)))
+    .addOption(option('--limit <n>', 'print at most this many keys', positive))
     .addOption(option('-0, --null', 'print exact bytes, and a zero byte after each key and value').conflicts('json'))
     .option('--json', 'print {"key":…} on each line')
     .addHelpText('after', help(examples, exitCodes('')))
@@ -126,7 +145,6 @@ function addWatch(command: Command, finish: Finish): void {
   const text = `Each line has the revision, the change (set, delete, expire, or modify for a collection
 or a large string), the key and the value, with tabs between them. 'reset' means: forget all keys;
 those that exist follow. The watch continues on another node if its own fails.\n${exitCodes('')}`;
-  const revision = values.integer(0, Number.MAX_SAFE_INTEGER);
   command
     .description('Prints each change of the keys that begin with a prefix, until it is stopped.')
     .argument('[prefix]', 'default: all keys')
@@ -158,8 +176,46 @@ function addLock(command: Command, finish: Finish): void {
     .addOption(ttl.default(15_000, '15s'))
     .addOption(option('--wait <time>', 'give up after this time (default: never)', durationWithUnit(0, 20 * dayMs)))
     .option('--label <text>', 'what the web page shows of this holder, beside its host and pid')
+    .addOption(option('--permits <n>', 'let this many commands run at once; all must pass the same number', positive))
+    .addOption(option('--value <text>', 'campaign in an election with this value').conflicts(['label', 'permits']))
     .addHelpText('after', help(examples, lockHelp))
     .action(async (name: string, args: string[], flags: LockFlags) =>
       finish(await (await import('./lock.js')).runLock(name, args, flags)),
+    );
+}
+
+function addLocks(command: Command, finish: Finish): void {
+  const examples = ['distributed locks', 'distributed locks migrate --release'];
+  const text = `A released holder runs on until its next renewal; only its fenced writes fail at once.
+${exitCodes('1 the named lock is free, or lacks that token; ')}`;
+  command
+    .description('Prints the holders and waiters of a lock, semaphore or election, in order.')
+    .argument('[name]', 'default: all locks, for which it lists all keys')
+    .option('--release', 'take the lock from its holder')
+    .addOption(option('--token <n>', 'with --release, remove the holder or waiter that has this token', positive))
+    .option('--json', 'print {"name":…,"token":…,"state":…} on each line')
+    .addHelpText('after', help(examples, text))
+    .action(async (name: string | undefined, flags: LocksFlags) =>
+      finish(await (await import('./locks.js')).runLocks(name, flags)),
+    );
+}
+
+const registerHelp = `The command keeps running through an outage, after which the key is set again. SIGINT and SIGTERM
+delete the key at once, and are passed on. If this program is killed, the command gets SIGTERM.
+Exit codes: that of the command, or 128 and the number of its signal; 2 wrong usage; 125 error;
+126 the command cannot be run; 127 it was not found.`;
+
+function addRegister(command: Command, finish: Finish): void {
+  const ttl = option('--ttl <time>', 'how long the key outlives a dead process', durationWithUnit(1_000, dayMs));
+  command
+    .description('Sets a key, runs a command, and deletes the key when the command has ended.')
+    .usage('[options] <key> <value> -- <command...>')
+    .argument('<key>')
+    .argument('<value>')
+    .argument('<command...>')
+    .addOption(ttl.default(15_000, '15s'))
+    .addHelpText('after', help(['distributed register services/api/web-1 10.0.0.5:3000 -- ./server'], registerHelp))
+    .action(async (key: string, value: string, args: string[], flags: RegisterFlags) =>
+      finish(await (await import('./lock.js')).runRegister(key, value, args, flags)),
     );
 }

@@ -9,6 +9,7 @@ export interface VerbFlags extends AtFlags {
 export interface SetFlags extends VerbFlags {
   readonly ttl?: number;
   readonly ifAbsent?: true;
+  readonly ifRevision?: number;
   readonly raw?: true;
 }
 
@@ -33,8 +34,18 @@ export interface WatchFlags extends VerbFlags {
   readonly initial?: true;
 }
 
-export interface LockFlags extends VerbFlags {
+export interface RegisterFlags extends VerbFlags {
   readonly ttl: number;
+}
+
+export interface LockFlags extends RegisterFlags {
   readonly wait?: number;
   readonly label?: string;
+  readonly permits?: number;
+  readonly value?: string;
+}
+
+export interface LocksFlags extends VerbFlags {
+  readonly release?: true;
+  readonly token?: number;
 }

@@ -1,5 +1,5 @@
 /**
- * `lock`: runs a command while this process holds a lock.
+ * `lock` runs a command while this process holds a lock, and `register` while it keeps a key registered.
  *
  * Concept: this process renews the lock. A second process, the guard (guard.ts), runs the command, and ends its process
  * group at a deadline, which this process postpones after each renewal. So the command also ends in time if this
@@ -18,7 +18,9 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { maxLabelLength } from '../../client/coordination/keys.js';
-import type { Lock } from '../../client/coordination/lock.js';
+import { type Lock, Queue } from '../../client/coordination/lock.js';
+import { maxTimerMs } from '../../client/coordination/wait.js';
+import type { Core } from '../../client/core/core.js';
 import { hasCode } from '../../client/core/errors.js';
 import { Db } from '../../client/db/db.js';
 import { CliError, printCause, printNotice } from '../../terminal/report.js';
@@ -26,7 +28,7 @@ import { stopSignals } from '../../terminal/signals.js';
 import { quoted } from '../display/words.js';
 import { unblockTerminal } from '../outputs.js';
 import { withCluster } from './cluster.js';
-import type { LockFlags } from './flags.js';
+import type { LockFlags, RegisterFlags } from './flags.js';
 import { exitCodeOfSignal, type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
 
 const exitCodes = { lockLost: 123, lockTaken: 124, cannotRun: 126, notFound: 127 } as const;
@@ -43,41 +45,64 @@ const waitNoteMs = 1_000;
 const forwardedSignals = [...stopSignals, 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
 
 export function runLock(name: string, command: readonly string[], flags: LockFlags): Promise<number> {
-  // Windows has no process groups, and `taskkill /T` misses the processes whose parent has exited.
-  if (process.platform === 'win32')
-    throw new CliError(
-      'lock is not available on Windows, where it cannot stop the command if the lock is lost; use WSL, or db.withLock() in a program',
-    );
-  if (name === '' || command[0] === '') throw new CliError('the name of the lock and the command must not be empty', 2);
+  checkCommand('lock', name, command);
   if (flags.label && flags.label.length > maxLabelLength)
     throw new CliError(`--label takes at most ${maxLabelLength} characters`, 2);
-  // Without `--`, the parser takes flags such as --timeout out of the command, which would then run without them.
-  if (!process.argv.slice(-command.length).every((arg, i) => arg === command[i]))
-    throw new CliError('put -- before the command, and the flags of lock before that', 2);
   return withCluster(flags, async (core) => {
     unblockTerminal('stderr');
     const stop = new AbortController();
     for (const signal of stopSignals) process.on(signal, () => stop.abort(signal));
-    const lock = await acquire(new Db(core), name, flags, stop.signal);
+    const lock = await acquire(core, name, flags, stop.signal);
     if (stop.signal.aborted) return exitCodeOfSignal(stop.signal.reason as NodeJS.Signals);
     if (!lock) {
       printCause(`the lock ${quoted(name)} is taken`);
       return exitCodes.lockTaken;
     }
     // Closing the client releases the lock.
-    return await runGuarded(lock, name, command, flags.ttl);
+    return await runGuarded(command, flags.ttl, { name, lock });
   });
 }
 
+export function runRegister(key: string, value: string, command: readonly string[], flags: RegisterFlags) {
+  checkCommand('register', key, command);
+  return withCluster(flags, async (core) => {
+    unblockTerminal('stderr');
+    const registration = await new Db(core).register(key, value, { ttlMs: flags.ttl });
+    // Clients stop choosing the service while it finishes its requests. SIGHUP only makes a server reload.
+    for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void registration[Symbol.asyncDispose]());
+    return await runGuarded(command, flags.ttl);
+  });
+}
+
+function checkCommand(verb: 'lock' | 'register', name: string, command: readonly string[]): void {
+  // Windows has no process groups, and `taskkill /T` misses the processes whose parent has exited.
+  if (process.platform === 'win32') {
+    const [when, call] = verb === 'lock' ? ['if the lock is lost', 'withLock'] : ['if it is killed', 'register'];
+    throw new CliError(
+      `${verb} is not available on Windows, where it cannot stop the command ${when}; use WSL, or db.${call}() in a program`,
+    );
+  }
+  if (name === '' || command[0] === '')
+    throw new CliError(`${verb === 'lock' ? 'the name of the lock' : 'the key'} and the command must not be empty`, 2);
+  // Without `--`, the parser takes flags such as --timeout out of the command, which would then run without them.
+  if (!process.argv.slice(-command.length).every((arg, i) => arg === command[i]))
+    throw new CliError(`put -- before the command, and the flags of ${verb} before that`, 2);
+  // Without its value, `register KEY -- node app.js` would register "node" and run app.js.
+  if (verb === 'register' && process.argv.at(-command.length - 1) !== '--')
+    throw new CliError('register takes a key and a value, then -- and the command', 2);
+}
+
 /** Acquires the lock. Resolves with undefined if `--wait` runs out or `signal` aborts. */
-async function acquire(db: Db, name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock | undefined> {
-  const options = { ttlMs: flags.ttl, label: flags.label, signal };
+async function acquire(core: Core, name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock | undefined> {
+  const queue = new Queue({ core, prefix: '' }, 'lock', name, flags.permits);
+  const options = { ttlMs: flags.ttl, signal, ...(flags.label && { label: flags.label }) };
   const noteTimer = setTimeout(
     () => process.stderr.isTTY && printNotice(`waiting for the lock ${quoted(name)}`),
     waitNoteMs,
   );
   try {
-    return await (flags.wait === 0 ? db.tryLock(name, options) : db.lock(name, { ...options, timeoutMs: flags.wait }));
+    if (flags.wait === 0) return await queue.tryAcquire('lock', options, flags.value);
+    return await queue.acquire('lock', { ...options, timeoutMs: flags.wait }, flags.value);
   } catch (error) {
     if (hasCode(error, 'lock-taken', 'cancelled')) return undefined;
     throw error;
@@ -86,8 +111,14 @@ async function acquire(db: Db, name: string, flags: LockFlags, signal: AbortSign
   }
 }
 
-async function runGuarded(lock: Lock, name: string, command: readonly string[], ttlMs: number): Promise<number> {
-  const env = { ...process.env, DISTRIBUTED_LOCK_TOKEN: `${lock.token}` };
+interface Held {
+  readonly name: string;
+  readonly lock: Lock;
+}
+
+/** Without a lock, the guard ends the command only when this process is gone. */
+async function runGuarded(command: readonly string[], ttlMs: number, held?: Held): Promise<number> {
+  const env = { ...process.env, ...(held && { DISTRIBUTED_LOCK_TOKEN: `${held.lock.token}` }) };
   // The guard runs in its own session, so that a signal to this job does not reach it.
   const guard = fork(new URL('./guard.js', import.meta.url), [`${ttlMs * graceFraction}`, ...command], {
     detached: true,
@@ -96,21 +127,24 @@ async function runGuarded(lock: Lock, name: string, command: readonly string[], 
   });
   const sendToGuard = (message: GuardOrder): void => void guard.send(message, () => {});
   // Read the clock before `remainingMs`, so that a pause between the two can only make the deadline earlier.
-  const postpone = () => sendToGuard({ killAtMs: monotonicMs() + lock.remainingMs - ttlMs * marginFraction });
+  const postpone = () =>
+    sendToGuard({ killAtMs: monotonicMs() + (held?.lock.remainingMs ?? maxTimerMs) - ttlMs * marginFraction });
   postpone();
   const timer = setInterval(postpone, Math.min(ttlMs * updateIntervalFraction, 1_000));
   for (const signal of forwardedSignals) process.on(signal, () => sendToGuard({ signal }));
-  process.on('SIGTSTP', () => printNotice('a command that holds a lock cannot be suspended; Ctrl-C interrupts it'));
+  process.on('SIGTSTP', () =>
+    printNotice(`a command that holds a ${held ? 'lock' : 'key'} cannot be suspended; Ctrl-C interrupts it`),
+  );
   let report: GuardReport = {};
   guard.on('message', (message: GuardReport) => {
     report = { ...report, ...message };
   });
   await once(guard, 'disconnect');
   clearInterval(timer);
-  return outcomeOf(report, lock, name, command[0]!);
+  return outcomeOf(report, command[0]!, held);
 }
 
-function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, lock: Lock, name: string, file: string): number {
+function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, file: string, held?: Held): number {
   if (spawnError !== undefined) {
     const isMissing = spawnError === 'ENOENT';
     printCause(
@@ -118,7 +152,8 @@ function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, lock: Loc
     );
     return isMissing ? exitCodes.notFound : exitCodes.cannotRun;
   }
-  if (isLate) {
+  if (isLate && held) {
+    const { name, lock } = held;
     const why = lock.signal.aborted
       ? (lock.signal.reason as Error).message
       : `the lock ${quoted(name)} was not renewed in time`;

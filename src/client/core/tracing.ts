@@ -86,10 +86,3 @@ export function traceSending(trace: Trace, { host, port }: Address): void {
     ancestor.serverPort = port;
   }
 }
-
-/** Records in `sharer` the node that has got a call of `sender`, because that call was made for both. */
-export function shareAddress(sender: Trace | undefined, sharer: Trace | undefined): void {
-  if (!sharer || sender?.serverAddress === undefined || sender.serverPort === undefined) return;
-  sharer.serverAddress = sender.serverAddress;
-  sharer.serverPort = sender.serverPort;
-}

@@ -63,6 +63,10 @@ export function fenceOf(options: { readonly fence?: Fence } | undefined): Fence 
   return fence;
 }
 
+/** The keys that must have their values for a fence to hold. */
+export const conditionsOf = (fence: Fence | undefined): Fence[] =>
+  fence ? [fence, ...conditionsOf(fence.leaseOwner)] : [];
+
 export function checkClientName(name: unknown): void {
   if (name !== undefined && !/^[!-~]{1,256}$/.test(checkString('clientName', name)))
     throw new TypeError('clientName must be 1 to 256 printable ASCII characters without spaces');

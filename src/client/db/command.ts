@@ -115,7 +115,9 @@ function routeOf({ row, args }: Request): 'read' | 'write' | 'publish' | 'sendOn
   const { name } = row;
   const alternative = nonBlockingForm(name, args);
   if (alternative)
-    throw new TypeError(`${name} would block later calls; use db.blpop, db.blmove, db.consume, or ${alternative}`);
+    throw new TypeError(
+      `${name} would block later calls; use db.blpop, db.blmove, db.consume, db.lock, or ${alternative}`,
+    );
   if (name === 'PUBLISH' || name === 'SPUBLISH') return 'publish';
   if (row.class !== CommandClass.write || repeatableCommands.test(headOf(args))) return 'read';
   return row.takesSequence ? 'write' : 'sendOnce';
@@ -123,6 +125,10 @@ function routeOf({ row, args }: Request): 'read' | 'write' | 'publish' | 'sendOn
 
 /** Names a blocking command's non-blocking alternative. Returns undefined if the command does not block. */
 function nonBlockingForm(name: string, args: readonly Word[]): string | undefined {
+  if (name === 'ACQUIRE') {
+    const waits = args.some((arg, at) => at > 3 && keyword(arg) === 'WAIT' && /^[1-9]/.test(keyword(args[at + 1])));
+    return waits ? 'WAIT 0' : undefined;
+  }
   if (!redisRows.get(name.toLowerCase())?.flags.includes('blocking')) return undefined;
   if (!name.startsWith('XREAD')) return name.slice(1);
   // Look for BLOCK only where an option can be, because a group, consumer or stream may have that name.

@@ -8,6 +8,7 @@ import { onAbort } from '../core/abort.js';
 import type { CallOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import { DistributedError, hasCode } from '../core/errors.js';
+import { conditionsOf } from '../db/arguments.js';
 import { lockLost } from '../db/atomic.js';
 import type { Transaction } from '../db/transaction.js';
 import { transact } from '../transactions/transact.js';
@@ -222,8 +223,10 @@ class PopQueue {
         'too-large',
         `${message}; the option deadLetter moves an oversized element out of the way`,
       );
-    const keys = [this.#key, deadLetterKey, ...(fence ? [fence.key] : [])];
-    const args = ['EVAL', moveElement, `${keys.length}`, ...keys, from, this.#oversizedDigest, fence?.value ?? ''];
+    const guards = conditionsOf(fence);
+    const keys = [this.#key, deadLetterKey, ...guards.map(({ key }) => key)];
+    const values = guards.map(({ value }) => value);
+    const args = ['EVAL', moveElement, `${keys.length}`, ...keys, from, this.#oversizedDigest, ...values];
     const answer = await this.#core.write(args, this.#options);
     this.#oversizedDigest = String(answer);
     if (answer === 0) throw lockLost();

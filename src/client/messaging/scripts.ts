@@ -102,11 +102,13 @@ local row = reply and (ARGV[1] == 'XAUTOCLAIM' and reply or reply[1])[2][1]
 return row and row[1]`;
 
 /**
- * KEYS: list, dead letters, optionally a fence's key. ARGV: end, digest, the fence's value. Returns 1 if it has moved
+ * KEYS: list, dead letters, then the keys of a fence. ARGV: end, digest, the fence's values. Returns 1 if it has moved
  * the element, 0 if the fence does not hold, or the element's digest if that differs.
  */
 export const moveElement = `
-if KEYS[3] and redis.call('get', KEYS[3]) ~= ARGV[3] then return 0 end
+for i = 3, #KEYS do
+  if redis.call('get', KEYS[i]) ~= ARGV[i] then return 0 end
+end
 local digest = redis.sha1hex(redis.call('lindex', KEYS[1], ARGV[1] == 'left' and 0 or -1) or '')
 if digest ~= ARGV[2] then return digest end
 return redis.call('lmove', KEYS[1], KEYS[2], ARGV[1], 'right') and 1`;

@@ -7,6 +7,7 @@
  */
 import { canBeFinal, maxFinalArgs, maxFinalWrites } from '../../protocol/final-writes.js';
 import { lineCommands, redisLineCommands } from '../../protocol/line-commands.js';
+import type { Fence } from '../core/core.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../line-codec.js';
 import { Reply } from './reply-order.js';
@@ -60,9 +61,10 @@ function isWellFormed(args: readonly Word[]): boolean {
   return form.pattern.test(options.map((option) => (/^\S+$/.test(option) ? option : '?')).join(' '));
 }
 
-/** The arguments that add these writes to a COMMIT. */
-export function finalArgs(writes: readonly HeldWrite[]): Word[] {
-  const words: Word[] = writes.length > 0 ? ['WITH'] : [];
+/** The arguments that add these writes, and a second guard, to a COMMIT. */
+export function finalArgs(writes: readonly HeldWrite[], guard?: Fence): Word[] {
+  const words: Word[] = writes.length > 0 || guard ? ['WITH'] : [];
+  if (guard) words.push('IFVALUE', guard.key, guard.value);
   for (const { args } of writes) words.push(String(args.length), ...inRedisForm(args));
   return words;
 }

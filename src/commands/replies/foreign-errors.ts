@@ -18,6 +18,7 @@ const codesByPrefix: readonly (readonly [prefix: string, code: LineCode])[] = [
   ['ERR decrement would overflow', 'overflow'],
   ['ERR reply of more than', 'too-large'],
   ['ERR string exceeds maximum', 'too-large'],
+  ['ERR this command would read too many', 'too-large'],
   // This reports a bad argument of a geo command, not a feature that the node lacks.
   ['ERR unsupported unit ', 'failed'],
 ];

@@ -45,6 +45,7 @@ export class Hits {
       },
       page: (key) => store.page(key),
       keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
+      keysBefore: (...args) => store.keysBefore(...args),
       count: (timeMs) => store.count(timeMs),
       sampleKeys: (...args) => store.sampleKeys(...args),
     };

@@ -45,9 +45,7 @@ describe('many callers', () => {
       expect(peak).toBeLessThanOrEqual(permits);
     }, oneNode));
 
-  it.each([
-    1, 3, 100, 500, 1_000, 2_000,
-  ])('that try at once for %i permits need neither a round trip nor a listing each', (permits) =>
+  it.each([1, 3, 100, 500, 1_000, 2_000])('that try at once for %i permits do not need a round trip each', (permits) =>
     inCluster(async (cluster) => {
       const { network } = cluster.world;
       network.conditions = { ...calm, delayMs: [10, 10] };
@@ -62,23 +60,19 @@ describe('many callers', () => {
       expect(((await trafficBytes(client)) - bytesBefore) / 2_000).toBeLessThan(3_000);
     }));
 
-  it.each([
-    [1, true],
-    [4, true],
-    [4, false],
-  ])('that try one after the other, in %i clients, get exactly the permits (batchWrites: %s)', (clientCount, batchWrites) =>
+  it.each([1, 4])('that try one after the other, in %i clients, get exactly the permits', (clientCount) =>
     inCluster(async (cluster) => {
       cluster.world.network.conditions = { ...calm, delayMs: [10, 10] };
       const clients = Array.from({ length: clientCount }, () => tapped(cluster));
       const locks = await together(1_000, async (at) => {
         await cluster.sleep(at);
-        return clients[at % clientCount]!.db.semaphore('a', 800).tryAcquire({ ttlMs: 60_000, batchWrites });
+        return clients[at % clientCount]!.db.semaphore('a', 800).tryAcquire({ ttlMs: 60_000 });
       });
       expect(locks.filter(Boolean)).toHaveLength(800);
       expect(await clients[0]!.db.command('COUNT', 'a')).toBe(800);
     }));
 
-  it('that try in many clients get all permits, although a short listing does not show all keys', () =>
+  it('that try in many clients get all permits', () =>
     inCluster(async (cluster) => {
       const clients = Array.from({ length: 40 }, () => distantClient(cluster).db);
       for (const db of clients) await db.set('connected', '1');
@@ -86,7 +80,7 @@ describe('many callers', () => {
       expect(locks.filter(Boolean)).toHaveLength(10);
     }, oneNode));
 
-  it('that try are cancelled one by one, although they share listings', () =>
+  it('that try are cancelled one by one', () =>
     inCluster(async (cluster) => {
       const { db } = distantClient(cluster);
       await db.get('a');
@@ -98,7 +92,7 @@ describe('many callers', () => {
       expect(await db.command('COUNT', 'a')).toBe(5);
     }, oneNode));
 
-  it.each([1, 2])('that try in %i clients get a free lock, whenever the first of them gives up', (clientCount) =>
+  it.each([1, 2])('that try in %i clients leave the lock free, whenever the winner gives up', (clientCount) =>
     inCluster(async (cluster) => {
       cluster.world.network.conditions = { ...calm, delayMs: [10, 10] };
       const clients = Array.from({ length: clientCount }, () => tapped(cluster).db);
@@ -106,7 +100,10 @@ describe('many callers', () => {
       for (let timeoutMs = 5; timeoutMs < 140; timeoutMs += 5) {
         const first = clients[0]!.tryLock(`${timeoutMs}`, { timeoutMs }).catch(() => undefined);
         const others = await together(5, () => clients.at(-1)!.tryLock(`${timeoutMs}`));
-        expect([await first, ...others].filter(Boolean), `${timeoutMs} ms`).toHaveLength(1);
+        const winner = await first;
+        await cluster.sleep(200);
+        const later = await clients.at(-1)!.tryLock(`${timeoutMs}`);
+        expect([winner, ...others, later].filter(Boolean), `${timeoutMs} ms`).toHaveLength(1);
       }
     }));
 
@@ -131,11 +128,11 @@ describe('many callers', () => {
       expect(await Promise.all(early)).toEqual([undefined, undefined]);
     }, oneNode));
 
-  it('that try do not share a listing that has left before another client released the lock', () =>
+  it('that try see the release of another client while an earlier try is in flight', () =>
     inCluster(async (cluster) => {
       const { db } = distantClient(cluster);
       const lock = await tapped(cluster).db.lock('a');
-      await db.get('connected');
+      await db.set('connected', '1');
       const early = track(db.tryLock('a'));
       await cluster.sleep(12);
       await lock.release();
@@ -143,7 +140,7 @@ describe('many callers', () => {
       expect((await db.tryLock('a'))?.held).toBe(true);
     }, oneNode));
 
-  it.each([100, 550])('that try one after the other, %i ms from their node, take two round trips each', (delayMs) =>
+  it.each([100, 550])('that try one after the other, %i ms from their node, take one round trip each', (delayMs) =>
     inCluster(async (cluster) => {
       const { db } = tapped(cluster);
       await db.set('connected', '1');
@@ -154,10 +151,10 @@ describe('many callers', () => {
         expect(await db.semaphore('a', 100).tryAcquire()).toBeDefined();
         return cluster.now - startMs;
       });
-      expect(Math.max(...latenciesMs)).toBeLessThan(4 * delayMs + 5);
+      expect(Math.max(...latenciesMs)).toBeLessThan(2 * delayMs + 5);
     }, oneNode));
 
-  it.each([1, 20])('that try one after the other take two round trips when their link slows in %i steps', (steps) =>
+  it.each([1, 20])('that try one after the other take one round trip when their link slows in %i steps', (steps) =>
     inCluster(async (cluster) => {
       const { db } = tapped(cluster);
       await db.set('connected', '1');
@@ -172,10 +169,10 @@ describe('many callers', () => {
         expect(await db.semaphore('a', 100).tryAcquire()).toBeDefined();
         return cluster.now - startMs;
       });
-      expect(Math.max(...latenciesMs)).toBeLessThan(5 * 600);
+      expect(Math.max(...latenciesMs)).toBeLessThan(3 * 600);
     }, oneNode));
 
-  it('that try one after the other meet a timeout of two round trips on a link that keeps slowing', () =>
+  it('that try one after the other meet a timeout of one round trip on a link that keeps slowing', () =>
     inCluster(async (cluster) => {
       const { db } = tapped(cluster);
       await db.set('connected', '1');
@@ -183,16 +180,9 @@ describe('many callers', () => {
         await cluster.sleep(100 * at);
         const delayMs = Math.min(20 + 17 * at, 700);
         cluster.world.network.conditions = { ...calm, delayMs: [delayMs, delayMs] };
-        return db.semaphore('a', 100).tryAcquire({ timeoutMs: 4 * 700 + 10 });
+        return db.semaphore('a', 100).tryAcquire({ timeoutMs: 2 * 700 + 10 });
       });
       expect(locks.filter(Boolean)).toHaveLength(100);
-    }, oneNode));
-
-  it('that try are refused a batchWrites that is no boolean, and those that wait any', () =>
-    inCluster(async (cluster) => {
-      const { db } = tapped(cluster);
-      expect(() => db.tryLock('a', { batchWrites: 'no' as never })).toThrow('batchWrites must be a boolean');
-      expect(() => db.lock('a', { batchWrites: true } as never)).toThrow("lock has no option 'batchWrites'");
     }, oneNode));
 
   it('that try do not wait for the retries of others, whose TTL is too short', () =>
@@ -224,20 +214,11 @@ describe('many callers', () => {
       expect((await Promise.all(tries)).filter(Boolean)).toHaveLength(1);
     }, oneNode));
 
-  it('that try in many clients need one more listing to win in a long queue', () =>
-    inCluster(async (cluster) => {
-      const clients = Array.from({ length: 20 }, () => distantClient(cluster));
-      for (const { db } of clients) await db.set('connected', '1');
-      const locks = await together(20, (at) => clients[at]!.db.tryLock('a'));
-      expect(clients[locks.findIndex(Boolean)]!.sent('RANGE')).toBe(3);
-    }, oneNode));
-
   it('that try during an outage do not overtake each other', () =>
     inCluster(async (cluster) => {
       const { db, host } = distantClient(cluster);
       await db.set('connected', '1');
       const lock = await db.lock('a');
-      // This try overlaps with the next, which therefore knows how fast a listing is.
       const refused = track(db.tryLock('a'));
       await cluster.sleep(15);
       void lock.release();
@@ -290,7 +271,7 @@ describe('many callers', () => {
           holders--;
         }),
       );
-      expect([peak, client.sent('RANGE') < 100]).toEqual([100, true]);
+      expect([peak, client.sent('LOCKINFO') < 100]).toEqual([100, true]);
       expect(((await trafficBytes(client)) - bytesBefore) / 500).toBeLessThan(3_000);
     }, oneNode));
 

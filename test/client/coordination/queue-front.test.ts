@@ -1,6 +1,6 @@
 /** Who is at the front of a lock's queue, as `leader`, `observe` and the warning of a nested call see it. */
 import { expect, it } from 'vitest';
-import { queuePrefix, stampedValue } from '../../../src/client/coordination/keys.js';
+import { queuePrefix, stampedValue } from '../../../src/protocol/lock-keys.js';
 import { together } from '../transactions/support.js';
 import { inCluster, tapped, track } from './support.js';
 
@@ -9,7 +9,7 @@ const oneNode = { nodes: 1 };
 it('leader finds the oldest of many candidates that keep their random keys, as those of 0.9 do', () =>
   inCluster(async (cluster) => {
     const { db } = tapped(cluster);
-    const keyAt = (at: number) => queuePrefix('', 'a') + `${at}`.padStart(24, '0');
+    const keyAt = (at: number) => queuePrefix('a') + `${at}`.padStart(24, '0');
     await together(40, (at) => db.command('SET', keyAt(at), stampedValue(40 - at, `${at}`)));
     expect(await db.election('a').leader()).toEqual({ value: '39', token: 1 });
   }, oneNode));
@@ -17,7 +17,7 @@ it('leader finds the oldest of many candidates that keep their random keys, as t
 it('a waiter sees a holder that has kept its random key', () =>
   inCluster(async (cluster) => {
     const { db } = tapped(cluster);
-    const key = queuePrefix('', 'a') + '0'.repeat(24);
+    const key = queuePrefix('a') + '0'.repeat(24);
     await db.command('SET', key, stampedValue(1, ''));
     const waiting = track(db.lock('a'));
     await cluster.sleep(1_000);

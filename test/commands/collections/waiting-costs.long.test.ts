@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Keyspace } from '../../../src/commands/keyspace.js';
 import { Reading } from '../../../src/executor/reading.js';
-import { maxWeight } from '../../../src/executor/wait.js';
+import { maxWeight } from '../../../src/executor/waiting/wait.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
 import { array, type Blocked, Queues } from './queues.js';
 

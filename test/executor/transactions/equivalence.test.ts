@@ -74,6 +74,7 @@ function normalized(args: Args, reply: string): string {
   const name = nameOf(args) ?? '';
   if (reply.startsWith('ERR ')) return reply;
   if (/^([lr]push|xadd)$/.test(name)) return reply === '(nil)' ? reply : 'QUEUED';
+  if (/scan$/.test(name)) return reply.replace(/^\["\d{10,}"/, '["cursor"');
   if (/rand|^dump$/.test(name)) return String(reply === '(nil)');
   const withoutIds = reply.replace(/\d{12,13}-\d+/g, 'id').replace(/^\{"revision":\d+/, '');
   if (/^xpending|^xinfo/.test(name)) return withoutIds.replace(/([,:])\d+(?=[,}])/g, '$1n');

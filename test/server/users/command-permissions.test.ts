@@ -82,6 +82,16 @@ KEYS *                        RWOC
 SCAN 0                        RWOC
 CHANGES AFTER 0 a: a:b        ROC
 CHANGES AFTER 0 a: b:         -
+ACQUIRE a:j id 100            O
+ACQUIRE b:j id 100            -
+LEASE a:k 1 id 100            O
+LEASE b:k 1 id 100            -
+RENEW id 100 a:k              O
+RENEW id 100 a:k b:k          -
+RELEASE id a:k                O
+RELEASE id a:k b:k            -
+LOCKINFO a:j                  ROC
+LOCKINFO b:j                  -
 ENTRY a:k a:l                 ROC
 ENTRY a:k b:l                 -
 RANGE a: a; VALUES            ROC
@@ -335,7 +345,7 @@ describe('the permission tables of this test', () => {
 
 describe('a user may run exactly the permitted commands', () => {
   const redis = rowsOf(resp);
-  const standalone = /^(CHANGES|ENTRY|RANGE|ATOMIC) /;
+  const standalone = /^(CHANGES|ENTRY|RANGE|ATOMIC|ACQUIRE|LOCKINFO) /;
 
   it('with RESP', async () => {
     expect(await matrix('resp', redis, [])).toEqual(redis.map(wanted));

@@ -40,6 +40,7 @@ export const checkers = [
   'consume',
   'fences',
   'journal',
+  'leases',
   'locks',
   'mirror',
   'no stale value is stored',

@@ -1,16 +1,19 @@
 /**
- * Workload: locks, watches and mirrors of the client library.
+ * Workload: locks, leases, watches and mirrors of the client library, beside the Redis clients of ../claims.ts.
  *
  * Contenders share a lock, and write their tokens with it as the fence. They do so even when they know that they have
  * lost it, as a paused process would, and now and then the key of a holder is deleted behind its back. Each holder also
  * counts, and moves a value between keys in one transaction; a watch and a mirror follow that.
  *
+ * The contenders also take one lease from each other, always with the same value, and use it as a fence.
+ *
  * Checks that fenced writes never overlap, that tokens rise, that no two locks are held at once, that the watch has no
  * gap and no duplicate, and that the mirror shows only whole transactions. In the end, both have the cluster's state.
  */
-import type { Db, Lock, Mirror, WatchEvent } from '../../../../src/client/client.js';
+import type { Db, Lease, Lock, Mirror, WatchEvent } from '../../../../src/client/client.js';
 import { hasCode } from '../../../../src/client/core/errors.js';
 import { Violation } from '../../check/violation.js';
+import { Claims } from '../claims.js';
 import type { WorkloadContext } from '../worker.js';
 
 const contenders = 3;
@@ -28,6 +31,9 @@ const describe = (keys: ReadonlyMap<string, string>): string => JSON.stringify([
 export class Coordination {
   readonly counts = {
     locks: 0,
+    'locks of Redis clients': 0,
+    'leases of Redis clients': 0,
+    'writes under a lease': 0,
     'fenced writes': 0,
     'fenced writes refused': 0,
     'events watched': 0,
@@ -35,6 +41,7 @@ export class Coordination {
   };
   readonly #context: WorkloadContext;
   readonly #writes: { readonly revision: number; readonly token: number }[] = [];
+  readonly #leaseWrites: { readonly revision: number; readonly lease: Lease }[] = [];
   readonly #watched = new Map<string, string>();
   readonly #stop = new AbortController();
   /** Whether all clocks run at the same speed, which `held` assumes. */
@@ -50,6 +57,7 @@ export class Coordination {
 
   start(): void {
     const context = this.#context;
+    new Claims(context, this.#hasGoodClocks, (kind) => this.counts[`${kind} of Redis clients`]++).start();
     context.active++;
     this.#run().then(
       () => context.active--,
@@ -69,9 +77,10 @@ export class Coordination {
         this.#checkMirror(mirror).catch(fail);
         return mirror;
       }),
-      ...writers.map((db) => this.#contend(db)),
+      ...writers.flatMap((db) => [this.#contend(db), this.#lease(db)]),
     ]);
     this.#checkWrites();
+    this.#checkLeaseWrites();
     await this.#converge(reader, mirror);
     this.#stop.abort();
     await Promise.all([reader, ...writers].map((db) => db.close()));
@@ -138,6 +147,33 @@ export class Coordination {
       if (token < before)
         throw new Violation('fences', `the token ${token} wrote at revision ${revision}, after the token ${before}`);
     }
+  }
+
+  // Leases
+
+  async #lease(db: Db): Promise<void> {
+    while (!this.#context.over) {
+      await this.#sleep(100, 600);
+      const lease = await tolerate(db.lease('leased/key', 'same', { ttlMs: 1_000 }));
+      for (let i = 0; lease && i < 3; i++) {
+        const written = await tolerate(db.atomic().set('leased/data', `${i}`).commit({ fence: lease }));
+        if (written?.ok) this.#leaseWrites.push({ revision: written.revision, lease });
+        await this.#sleep(0, 300);
+      }
+      if (lease) await tolerate(lease.release());
+    }
+  }
+
+  /** A lease that has been succeeded never writes again. */
+  #checkLeaseWrites(): void {
+    const writes = this.#leaseWrites.toSorted((a, b) => a.revision - b.revision);
+    const seen = new Set<Lease>();
+    for (const [i, { revision, lease }] of writes.entries()) {
+      if (seen.has(lease) && lease !== writes[i - 1]!.lease)
+        throw new Violation('fences', `a lease wrote at revision ${revision}, after its successor`);
+      seen.add(lease);
+    }
+    this.counts['writes under a lease'] = writes.length;
   }
 
   // Watch and mirror

@@ -22,28 +22,29 @@
  * - No attempt begins for a client that has left.
  */
 
-import { type Allowed, type ExecutionContext, Keyspace } from '../commands/keyspace.js';
-import type { Limits } from '../commands/limits.js';
-import { nameOf } from '../commands/long-names.js';
-import { Failure, nullArray, type Reply } from '../commands/replies/reply.js';
-import { isReadReady } from '../commands/streams/reading.js';
-import { Stream } from '../commands/streams/stream.js';
-import type { Timer } from '../env/env.js';
-import { clientKey, databaseOf, storedKey } from '../protocol/databases.js';
-import type { ReplicaApi } from '../replica/api.js';
-import { ValueType } from '../store/collections.js';
-import { EffectCode, EffectReader, isRound, readRound } from '../store/rounds.js';
-import type { Client } from './client.js';
-import { refusedFor } from './errors.js';
-import type { InternalErrors } from './internal-errors.js';
-import type { Reading } from './reading.js';
-import type { Server } from './server.js';
-import { runCall, type Slice } from './slice.js';
+import { type Allowed, type ExecutionContext, Keyspace } from '../../commands/keyspace.js';
+import type { Limits } from '../../commands/limits.js';
+import { nameOf } from '../../commands/long-names.js';
+import { Failure, nullArray, type Reply } from '../../commands/replies/reply.js';
+import { isReadReady } from '../../commands/streams/reading.js';
+import { Stream } from '../../commands/streams/stream.js';
+import type { Timer } from '../../env/env.js';
+import { clientKey, databaseOf, storedKey } from '../../protocol/databases.js';
+import type { ReplicaApi } from '../../replica/api.js';
+import { ValueType } from '../../store/collections.js';
+import { EffectCode, EffectReader, isRound, readRound } from '../../store/rounds.js';
+import type { Client } from '../client.js';
+import { refusedFor } from '../errors.js';
+import type { InternalErrors } from '../internal-errors.js';
+import type { Reading } from '../reading.js';
+import type { Server } from '../server.js';
+import { runCall, type Slice } from '../slice.js';
 import { commandOf, hashOf, maxWeight, type Source, SourceTable, type Wait, weightOf } from './wait.js';
 
 interface Dependencies {
   readonly internalErrors: InternalErrors;
   readonly limits: Limits;
+  readonly lockWaiters: { onDeleted(key: string): void; check(): void };
   readonly reading: Reading;
   readonly replica: ReplicaApi;
   readonly server: Server;
@@ -55,7 +56,7 @@ const maxWakesPerQueue = 256;
 const maxItemsPerProbe = 2_000;
 /** A round's effects are scanned in time slices if they exceed this size. */
 const maxEffectBytes = 64 * 1024;
-/** How often the node checks for deleted streams, and whether it has lost contact with the cluster. */
+/** How often the node checks for deleted streams and locks, and whether it has lost contact with the cluster. */
 const checkIntervalMs = 100;
 /** The number of XREADGROUP streams that each tick checks for deletion. */
 const streamsPerTick = 2_000;
@@ -331,7 +332,10 @@ export class Waiters {
 
   #tick(): void {
     const { store, options } = this.#executor.replica;
-    if (!store.loading) this.#findDeletedStreams();
+    if (!store.loading) {
+      this.#findDeletedStreams();
+      this.#executor.lockWaiters.check();
+    }
     const unconfirmedMs = this.#executor.replica.now() - this.#confirmedAt;
     if (unconfirmedMs > confirmIntervalMs + options.requestTimeoutMs) this.#endAll(refusedFor('no-leader'));
     else if (unconfirmedMs >= confirmIntervalMs && !this.#isConfirming) void this.#confirm();
@@ -397,6 +401,7 @@ export class Waiters {
   #onEffect(effect: EffectReader): void {
     if (effect.code !== EffectCode.put && effect.code !== EffectCode.delete) return;
     const key = this.#executor.limits.databases === 'on' ? effect.key : storedKey(0, effect.key);
+    if (effect.code === EffectCode.delete) this.#executor.lockWaiters.onDeleted(key);
     const queues = this.#queues.get(nameOf(key));
     if (queues) for (const queue of queues.values()) this.#touch(queue);
     if (this.#wideWaiters.size === 0) return;

@@ -1,0 +1,144 @@
+/**
+ * The WAIT of ACQUIRE. The command has already put its caller into the lock's queue, so the wait only reads, and a
+ * failover loses nothing. It needs no read barrier: this node has applied the caller's place, and the places ahead of
+ * that only become fewer.
+ *
+ * All of this node's callers of one lock share a *watch* on its holders. So a release costs one look at the holders,
+ * however many callers wait. waiters.ts ends a wait for all other reasons, such as its timeout.
+ *
+ * Invariant: a watch looks again after each new caller, and after the end of each holder that it has seen. A round that
+ * deletes a holder reports that at once. `check` finds the other ends: an expiry, a plain DEL, or a release by 0.12.
+ */
+import { type Acquisition, parseAcquire } from '../../commands/coordination/arguments.js';
+import { placeReply } from '../../commands/coordination/locks.js';
+import { LockQueue } from '../../commands/coordination/queue.js';
+import { type ExecutionContext, Keyspace } from '../../commands/keyspace.js';
+import { nameOf } from '../../commands/long-names.js';
+import { Failure, type Reply } from '../../commands/replies/reply.js';
+import { clientKey, databaseOf, storedKey } from '../../protocol/databases.js';
+import { lockNameOf } from '../../protocol/lock-keys.js';
+import type { ReplicaApi } from '../../replica/api.js';
+import { ValueType } from '../../store/collections.js';
+import type { Client } from '../client.js';
+import type { InternalErrors } from '../internal-errors.js';
+import type { Reading } from '../reading.js';
+import type { Slice } from '../slice.js';
+import { clientLeft, type Waiters } from './waiters.js';
+
+interface Dependencies {
+  readonly dispatcher: { idleDuring<T>(sleep: T | Promise<T>): Promise<T> };
+  readonly internalErrors: InternalErrors;
+  readonly reading: Reading;
+  readonly replica: ReplicaApi;
+  readonly waiters: Waiters;
+}
+
+/** The number of holders that one `check` looks up. */
+const holdersPerCheck = 2_000;
+/** A wait for no key. */
+const plainWait = { type: ValueType.string, group: undefined, head: [], tail: [], hasCount: false, sources: [] };
+
+interface Watch extends Pick<Acquisition, 'name' | 'permits'> {
+  readonly database: number;
+  /** By the token of their place. A caller that has sent its command again may be there twice. */
+  readonly clients: Map<number, Set<Client>>;
+  /** The stored keys of the holders at the last look. */
+  holders: readonly string[];
+  willLook: boolean;
+}
+
+/** The arguments of an ACQUIRE that blocks while the lock is taken. Undefined for all others, valid or not. */
+export function blockingAcquisition(args: readonly string[]): Acquisition | undefined {
+  // This test is for speed: most requests of `connect` do not block.
+  if (!args.some((arg, at) => /^wait$/i.test(arg) && args[at + 1] !== '0')) return undefined;
+  try {
+    const acquisition = parseAcquire(args);
+    return acquisition.waitMs ? acquisition : undefined;
+  } catch (error) {
+    if (error instanceof Failure) return undefined;
+    throw error;
+  }
+}
+
+const labelOf = (database: number, name: string): string => nameOf(`${database} ${name}`);
+
+export class LockWaiters {
+  readonly #executor: Dependencies;
+  /** By the label of their lock, then by their permits. */
+  readonly #watches = new Map<string, Map<number, Watch>>();
+  #search: Iterator<void> | undefined;
+
+  constructor(executor: Dependencies) {
+    this.#executor = executor;
+  }
+
+  /** Resolves with the grant, or with undefined if the caller should repeat its command. */
+  async wait(client: Client, { name, id, permits, waitMs }: Acquisition): Promise<Reply | undefined> {
+    const { dispatcher, reading, waiters } = this.#executor;
+    const { database } = client;
+    const place = await reading.again((context) => this.#queueOf(database, name, context).placeOf(id));
+    if (!place) return undefined;
+    const label = labelOf(database, name);
+    const watches = this.#watches.get(label) ?? new Map<number, Watch>();
+    const watch = watches.get(permits) ?? { database, name, permits, clients: new Map(), holders: [], willLook: false };
+    const clients = watch.clients.get(place.token) ?? new Set<Client>();
+    this.#watches.set(label, watches.set(permits, watch));
+    watch.clients.set(place.token, clients.add(client));
+    const waiter = waiters.add(client, { ...plainWait, timeoutMs: waitMs! });
+    this.#lookSoon(watch);
+    const reply = await dispatcher.idleDuring(waiters.sleep(waiter));
+    waiters.remove(waiter);
+    clients.delete(client);
+    if (clients.size === 0) watch.clients.delete(place.token);
+    if (watch.clients.size === 0) watches.delete(permits);
+    if (watches.size === 0) this.#watches.delete(label);
+    // The errors of a stopping or isolated node say that nothing was done, but the place is in the queue.
+    const isUnblocked = reply instanceof Failure && reply.code === 'UNBLOCKED' && reply !== clientLeft;
+    return Array.isArray(reply) || isUnblocked ? reply : undefined;
+  }
+
+  /** Called for each stored key that a round deletes. */
+  onDeleted(key: string): void {
+    const name = this.#watches.size > 0 ? lockNameOf(clientKey(key)) : undefined;
+    if (name === undefined) return;
+    for (const watch of this.#watches.get(labelOf(databaseOf(key), name))?.values() ?? []) this.#lookSoon(watch);
+  }
+
+  /** To be called periodically. Continues a search for holders that are gone. */
+  check(): void {
+    this.#search ??= this.#searchForGone();
+    for (let n = 0; n < holdersPerCheck && this.#search; n++) if (this.#search.next().done) this.#search = undefined;
+  }
+
+  *#searchForGone(): Generator<void> {
+    const { store } = this.#executor.replica;
+    for (const watch of [...this.#watches.values()].flatMap((watches) => [...watches.values()]))
+      for (const key of watch.holders) {
+        if (store.revisionOf(key, store.logTime) === 0) this.#lookSoon(watch);
+        yield;
+      }
+  }
+
+  #lookSoon(watch: Watch): void {
+    if (watch.willLook || watch.clients.size === 0) return;
+    const { reading, internalErrors } = this.#executor;
+    watch.willLook = true;
+    reading.again((context, slice) => this.#look(watch, context, slice)).catch(internalErrors.ignoreFailure);
+  }
+
+  #look(watch: Watch, context: ExecutionContext, slice: Slice): void {
+    watch.willLook = false;
+    const holders = this.#queueOf(watch.database, watch.name, context).first(watch.permits);
+    watch.holders = holders.map(({ key }) => storedKey(watch.database, key));
+    slice.spend(100 * holders.length);
+    for (const place of holders)
+      for (const client of watch.clients.get(place.token) ?? [])
+        this.#executor.waiters.unblock(client, placeReply(place));
+  }
+
+  #queueOf(database: number, name: string, context: ExecutionContext): LockQueue {
+    const keyspace = new Keyspace(this.#executor.replica.store, context);
+    keyspace.select(database);
+    return new LockQueue(keyspace, name);
+  }
+}

@@ -1,0 +1,267 @@
+/** ACQUIRE, LEASE, RENEW, RELEASE and LOCKINFO as a Redis client sees them, in simulated time. */
+import { describe, expect, it } from 'vitest';
+import type { NodeOptions } from '../../src/config/options.js';
+import { ownerKey } from '../../src/protocol/lock-keys.js';
+import { Failure, type RespValue, respValue } from '../../src/protocol/resp-client.js';
+import { SimCluster } from '../../src/sim/cluster.js';
+import { track } from '../client/coordination/support.js';
+import { type Command, RawClient } from '../server/clients/raw-client.js';
+import { keepPipelinesWhole } from '../support/sim-clusters.js';
+
+type Grant = [token: number, key: string, value: string];
+
+const idOf = (n: number): string => `${n}`.padStart(24, 'a');
+const [a, b, c] = [idOf(1), idOf(2), idOf(3)];
+const tokensOf = (info: unknown): number[] => ((info as RespValue[])[3] as Grant[]).map(([token]) => token);
+
+async function scene(options: Partial<NodeOptions> = {}) {
+  const cluster = new SimCluster('locks', ['wasm', 'wasm', 'wasm'], options);
+  cluster.startAll();
+  const leader = await cluster.leader();
+  const follower = cluster.nodes.find((node) => node !== leader)!;
+  /** A connection. It sends a pipeline, and returns the replies, with errors as their text. */
+  const connect = (node = follower) => {
+    const client = new RawClient(cluster, node.id);
+    return async (...commands: Command[]) =>
+      (await client.ask(...commands)).map((reply) => {
+        const { value } = respValue(reply)!;
+        return value instanceof Failure ? value.text : value;
+      });
+  };
+  /** Sends a command on a connection of its own, and lets it reach the log. */
+  const begin = async (command: string, node = follower) => {
+    const reply = track(
+      new Promise<string | undefined>((resolve) => cluster.client(node, 'resp').send(command, resolve)),
+    );
+    await cluster.sleep(30);
+    return reply;
+  };
+  keepPipelinesWhole(cluster);
+  return { cluster, leader, follower, connect, begin, ask: connect() };
+}
+
+describe('ACQUIRE', () => {
+  it('grants the revision of its own write as the token, also within a pipeline and beside an expiry', async () => {
+    const { ask, cluster } = await scene();
+    for (let round = 0; round < 20; round++) {
+      await ask('SET short 1 PX 3');
+      await cluster.sleep(round / 4);
+      const replies = await ask(`ACQUIRE x${round} ${a} 9000`, 'HSET h f v', `ACQUIRE y${round} ${a} 9000 VALUE me`);
+      for (const [token, key, value] of [replies[0], replies[2]] as Grant[]) {
+        const [entry] = (await ask(['ENTRY', key])) as [[string, number, string, [[string, number]]]];
+        expect([entry[3][0].slice(0, 2), Number(value.slice(0, 16))]).toEqual([[value, token], token]);
+      }
+    }
+  });
+
+  it('leaves nothing after a failed try, and every command may be sent twice', async () => {
+    const { ask } = await scene();
+    const [grant, again, refused, size] = await ask(...[a, a, b].map((id) => `ACQUIRE job ${id} 9000`), 'DBSIZE');
+    expect([again, refused, size]).toEqual([grant, null, 1]);
+    const join = `ACQUIRE job ${b} 9000 WAIT 0 WITHTOKEN`;
+    const [token, same, info] = await ask(join, join, 'LOCKINFO job COUNT 9');
+    expect([same, tokensOf(info)]).toEqual([token, [(grant as Grant)[0], token]]);
+    expect(await ask(`RENEW ${a} 9000 job`, `RENEW ${a} 9000 job none`, `RELEASE ${a} job`)).toEqual([1, 1, 1]);
+    expect(await ask(`RELEASE ${a} job`, `RENEW ${a} 9000 job`, join)).toMatchObject([0, 0, { 0: token }]);
+    expect(await ask(`RELEASE ${b} job`, 'DBSIZE')).toEqual([1, 0]);
+  });
+
+  it('renews a place when it is repeated, and waits for at most a third of the TTL', async () => {
+    const { ask, cluster } = await scene();
+    await ask(`ACQUIRE job ${a} 60000`);
+    const [token] = await ask(`ACQUIRE job ${b} 900 WAIT 0 WITHTOKEN`);
+    const startMs = cluster.now;
+    for (let i = 0; i < 10; i++) expect(await ask(`ACQUIRE job ${b} 900 WAIT 5000 WITHTOKEN`)).toEqual([token]);
+    expect((cluster.now - startMs) / 10).toBeCloseTo(320, -2);
+    await cluster.sleep(1_000);
+    expect(await ask('DBSIZE')).toEqual([1]);
+  });
+
+  it.each([
+    ['a release', () => `RELEASE ${a} job`, 15],
+    ['a plain DEL', (key: string) => ['DEL', key], 120],
+    ['an expiry', (key: string) => ['PEXPIRE', key, '50'], 250],
+  ])('wakes only the first waiter after %s', async (_, end, withinMs) => {
+    const { ask, begin, cluster, leader } = await scene();
+    const [[, key]] = (await ask(`ACQUIRE job ${a} 60000`)) as [Grant];
+    const waits = [
+      await begin(`ACQUIRE job ${b} 60000 WAIT 5000`),
+      await begin(`ACQUIRE job ${c} 60000 WAIT 5000`, leader),
+    ];
+    await ask(end(key));
+    await cluster.sleep(withinMs);
+    expect(waits.map(({ value }) => value)).toEqual([expect.stringContaining('lock:~'), undefined]);
+  });
+
+  it('does not grant the lock to a waiter whose own place is gone', async () => {
+    const { ask, begin, cluster } = await scene();
+    await ask(`ACQUIRE job ${a} 60000`);
+    const wait = await begin(`ACQUIRE job ${b} 60000 WAIT 500`);
+    await ask(`RELEASE ${b} job`, `RELEASE ${a} job`);
+    await cluster.sleep(600);
+    expect(wait.value).toBe('(nil)');
+  });
+
+  it('admits the waiters of a semaphore in order, in the selected database', async () => {
+    const { ask, connect, cluster } = await scene();
+    const acquire = (n: number) => `ACQUIRE s ${idOf(n)} 60000 PERMITS 2 WAIT 9000`;
+    await ask('SELECT 3', acquire(0), acquire(1));
+    const granted: number[] = [];
+    for (const n of [2, 3, 4, 5]) {
+      const client = cluster.client(cluster.node(1 + (n % 3)), 'resp');
+      await client.ask('SELECT 3');
+      client.send(acquire(n), (reply) => reply?.startsWith('[') && granted.push(n));
+      await cluster.sleep(30);
+    }
+    expect(tokensOf((await connect()('LOCKINFO s'))[0])).toEqual([]);
+    for (const [at, n] of [1, 2, 0, 4].entries()) {
+      await ask(`RELEASE ${idOf(n)} s`);
+      await cluster.sleep(15);
+      expect(granted).toEqual([2, 3, 4, 5].slice(0, at + 1));
+    }
+  });
+
+  it('keeps the order of waiters through a failover', async () => {
+    const { ask, begin, cluster, leader } = await scene();
+    await ask(`ACQUIRE job ${a} 60000`);
+    await begin(`ACQUIRE job ${b} 60000 WAIT 6000`, leader);
+    const last = await begin(`ACQUIRE job ${c} 60000 WAIT 6000`);
+    cluster.kill(leader);
+    await cluster.leader();
+    expect(await ask(`RELEASE ${a} job`, `ACQUIRE job ${b} 60000 WAIT 6000`)).toEqual([1, expect.any(Array)]);
+    expect(last.isSettled).toBe(false);
+    await ask(`RELEASE ${b} job`);
+    await cluster.sleep(20);
+    expect(last.value).toContain('lock:~');
+  });
+
+  it('replies nil, not that nothing was done, when its node is cut off', async () => {
+    const { ask, begin, cluster, follower } = await scene({ requestTimeoutMs: 1_000 });
+    await ask(`ACQUIRE job ${a} 60000`);
+    const wait = await begin(`ACQUIRE job ${b} 60000 WAIT 20000`);
+    cluster.partition(follower);
+    await cluster.until(() => wait.isSettled);
+    expect(wait.value).toBe('(nil)');
+  });
+
+  it('waits on the line protocol too, with a sequence', async () => {
+    const { ask, cluster, follower } = await scene();
+    await ask(`ACQUIRE job ${a} 400`);
+    const line = cluster.client(follower);
+    await line.ask('SESSION');
+    const command = `SEQ 1 ACQUIRE job ${b} 60000 WAIT 5000`;
+    const grant = await line.ask(command);
+    expect([grant, await line.ask(command)]).toEqual([expect.stringMatching(/^\[\d+,"job/), grant]);
+  });
+
+  it('stays in its round if other requests of its size move to a thread', async () => {
+    const { ask } = await scene({ thresholds: { roundBytes: 150 } });
+    expect(await ask(`ACQUIRE job ${a} 9000 VALUE ${'v'.repeat(500)}`)).toEqual([expect.any(Array)]);
+    const lease = `LEASE k ${'v'.repeat(500)} ${a} 9000`;
+    expect(await ask(lease, `${lease} XX`, `RENEW ${a} 9000 k job`, `RELEASE ${a} k job`)).toEqual(['OK', 'OK', 2, 2]);
+  });
+});
+
+it('LOCKINFO lists the places ahead of an id, also those that its own round has changed', async () => {
+  const { ask } = await scene();
+  const join = (n: number) => `ACQUIRE job ${idOf(n)} 60000 WAIT 0 WITHTOKEN`;
+  const tokens = (await ask(...Array.from({ length: 200 }, (_, n) => join(n)))).flatMap((one) => [one].flat()[0]);
+  const before = (n: number, count: number) => `LOCKINFO job BEFORE ${idOf(n)} COUNT ${count}`;
+  const infos = await ask('LOCKINFO job', before(150, 40), before(2, 5), before(0, 1), before(999, 1));
+  expect(infos.map(tokensOf)).toEqual([[tokens[0]], tokens.slice(110, 151), tokens.slice(0, 3), [tokens[0]], []]);
+  const releases = Array.from({ length: 100 }, (_, n) => `RELEASE ${idOf(100 + n)} job`);
+  const [first, second, info] = (await ask(...releases, join(200), join(201), before(201, 3))).slice(-3);
+  expect(tokensOf(info)).toEqual([tokens[98], tokens[99], first, second]);
+});
+
+describe('LEASE', () => {
+  const lease = (id: string, rest = '') => `LEASE k up ${id} 9000${rest}`;
+
+  it('belongs to its id, so a predecessor with the same value cannot end or renew it', async () => {
+    const { ask } = await scene();
+    expect(await ask(lease(a), lease(b, ' NX'), lease(b, ' XX'), lease(b))).toEqual(['OK', null, null, 'OK']);
+    const late = await ask(`RENEW ${a} 9000 k`, lease(a, ' NX'), `RELEASE ${a} k`, 'GET k');
+    expect(late).toEqual([0, null, 0, 'up']);
+    expect(await ask(`RELEASE ${b} k`, 'DBSIZE', lease(a, ' XX'), lease(a, ' NX'))).toEqual([1, 0, null, 'OK']);
+  });
+
+  it('changes its value and keeps a TTL, and only that change is an event', async () => {
+    const { ask } = await scene();
+    const [[, revision]] = (await ask('CHANGES AFTER NOW k')) as [[string, number]];
+    for (const command of [lease(a), lease(a, ' NX'), `RENEW ${a} 9000 k`, `LEASE k draining ${a} 9000 XX`])
+      await ask(command);
+    const [changes, count, ttl] = await ask(`CHANGES AFTER ${revision} k`, `RENEW ${a} 5000 k`, 'PTTL k');
+    const rows = (changes as [string, number, string, string[][]])[3];
+    expect(rows.map(([type, , value]) => `${type} ${value}`)).toEqual([
+      'set up',
+      'touch null',
+      'touch null',
+      'set draining',
+    ]);
+    expect([count, ttl]).toEqual([1, expect.closeTo(5_000, -2)]);
+  });
+
+  it.each([
+    'SET k up',
+    'SET k up KEEPTTL',
+    'APPEND k x',
+    'PEXPIRE k 9000',
+    'RENAME other k',
+  ])('is ended by %s', async (write) => {
+    const { ask } = await scene();
+    const end = [`RENEW ${a} 9000 k`, ['EXISTS', ownerKey('k')], `RELEASE ${a} k`, 'EXISTS k'];
+    await ask('SET other up', lease(a));
+    await ask(write);
+    expect(await ask(...end)).toEqual([0, 0, 0, 1]);
+    // The same within one round.
+    expect((await ask('HSET h f v', 'SET other up', lease(a), write, ...end)).slice(-4)).toEqual([0, 0, 0, 1]);
+  });
+
+  it('works in MULTI, where a later SET ends it too', async () => {
+    const { ask } = await scene();
+    await ask('MULTI', lease(a), `LEASE l up ${a} 9000`, 'SET l mine', 'EXEC');
+    expect(await ask(`RELEASE ${a} k l`, 'MGET k l')).toEqual([1, [null, 'mine']]);
+  });
+
+  it('tells the longest keys apart', async () => {
+    const { ask } = await scene();
+    const keys = ['1', '2'].map((last) => last.padStart(65_536, 'k'));
+    const leases = keys.map((key, at) => `LEASE ${key} up ${idOf(at)} 9000`);
+    expect(await ask(...leases, ...keys.map((key, at) => `RELEASE ${idOf(at)} ${key}`))).toEqual(['OK', 'OK', 1, 1]);
+  });
+});
+
+it('bad arguments are refused with the remedy, and write nothing', async () => {
+  const { ask } = await scene();
+  const cases: [Command, RegExp][] = [
+    ['ACQUIRE job web-1 9000', /new random UUID/],
+    [`ACQUIRE job ${'-'.repeat(36)} 9000`, /new random UUID/],
+    [`ACQUIRE job ${a} 30`, /milliseconds must be an integer from 100/],
+    [`ACQUIRE job ${a} 9000.5 WAIT 10`, /milliseconds must be an integer/],
+    [`ACQUIRE job ${a} 9000 PERMITS 0`, /PERMITS must be/],
+    [`ACQUIRE job ${a} 9000 WAIT -1`, /WAIT must be/],
+    [`ACQUIRE job ${a} 9000 WAIT`, /options of ACQUIRE are PERMITS n/],
+    [`ACQUIRE job ${a} 9000 WAIT 1 WAIT 2`, /at most once/],
+    [['ACQUIRE', 'a\0b', a, '9000'], /zero byte/],
+    [['ACQUIRE', 'n'.repeat(65_507), a, '9000'], /limit is 65506/],
+    [`ACQUIRE job ${a} 9000 VALUE ${'v'.repeat(1024 ** 2)}`, /limit is 1048560/],
+    [`LEASE k ${'v'.repeat(1024 ** 2 + 1)} ${a} 9000`, /limit is 1048576/],
+    [`LEASE k ${a} up 9000`, /new random UUID/],
+    [`LEASE k up ${a} 9000 NX XX`, /not both/],
+    [`RENEW ${a} job 9000`, /milliseconds must be/],
+    [`RELEASE job ${a}`, /new random UUID/],
+    ['LOCKINFO job COUNT 0', /COUNT must be/],
+    [['EVAL', `return redis.call('acquire', 'job', '${a}', 9000)`, '0'], /not allowed from script/],
+  ];
+  for (const [command, error] of cases) expect((await ask(command))[0], `${command}`.slice(0, 60)).toMatch(error);
+  const [, , refusal, , size] = await ask('HSET h f v', 'MULTI', `ACQUIRE job ${a} 9000`, 'EXEC', 'DBSIZE');
+  expect([refusal, size]).toEqual(['ERR ACQUIRE inside MULTI is not allowed', 1]);
+  expect(await ask('ACQUIRE job 0F8FAD5B-D9CB-469F-A165-70867728950E 100')).toEqual([expect.any(Array)]);
+});
+
+it('ACQUIRE is refused in an interactive transaction', async () => {
+  const { cluster, follower } = await scene();
+  const line = cluster.client(follower);
+  await line.ask('BEGIN');
+  expect(await line.ask(`ACQUIRE job ${a} 9000`)).toMatch(/^ERR in-transaction/);
+});
