@@ -20,19 +20,30 @@ function cpu(): number {
 
 /** The system's uptime includes suspension. On macOS it has whole seconds. */
 const uptimeStepMs = 1_000;
+
+/** Uptime minus monotonic time. NaN if the system does not tell its uptime, as IBM i and some sandboxes do not. */
+function readUptimeOffsetMs(): number {
+  try {
+    return uptime() * 1_000 - performance.now();
+  } catch {
+    return Number.NaN;
+  }
+}
+
 let sleptMs = 0;
 let wallOffsetMs = Date.now() - performance.now();
-let uptimeOffsetMs = uptime() * 1_000 - performance.now();
+let uptimeOffsetMs = readUptimeOffsetMs();
 
 /** The uptime is slow to read, so it only confirms that a gain of the wall clock was a suspension. */
 function elapsed(): number {
   const now = performance.now();
   const wallGainMs = Date.now() - now - wallOffsetMs;
   if (Math.abs(wallGainMs) > uptimeStepMs) {
-    const uptimeGainMs = uptime() * 1_000 - performance.now() - uptimeOffsetMs;
+    const earlierOffsetMs = uptimeOffsetMs;
+    uptimeOffsetMs = readUptimeOffsetMs();
     wallOffsetMs += wallGainMs;
-    uptimeOffsetMs += uptimeGainMs;
-    sleptMs += Math.max(0, Math.min(wallGainMs, uptimeGainMs));
+    const confirmedMs = Math.min(wallGainMs, uptimeOffsetMs - earlierOffsetMs);
+    if (confirmedMs > 0) sleptMs += confirmedMs;
   }
   return now + sleptMs;
 }

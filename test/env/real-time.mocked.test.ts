@@ -17,6 +17,17 @@ it('the CPU clock is user plus system time in ms, sampled at most once per milli
   expect(realClock.cpu()).toBe(7.5);
 });
 
+it('a system that denies its uptime stops no node, and confirms no suspension', async () => {
+  vi.mocked(uptime).mockImplementation(() => {
+    throw new Error('uv_uptime returned EPERM');
+  });
+  vi.resetModules();
+  const { realClock: clock } = await import('../../src/env/real-time.js');
+  const realWall = Date.now;
+  vi.spyOn(Date, 'now').mockImplementation(() => realWall() + 3_600_000);
+  expect(clock.elapsed()).toBeLessThanOrEqual(clock.monotonic());
+});
+
 it('the elapsed time includes a suspension, which the uptime confirms, and no setting of the wall clock', () => {
   const hourMs = 3_600_000;
   const realWall = Date.now;
