@@ -44,8 +44,8 @@ export interface Client {
   isStreaming: boolean;
   /** The client's last executor calls were read-only, so dropping their replies is harmless. */
   hasOnlyRead: boolean;
-  /** What the client has last been told of this node. Undefined without CLIENT NOTICES ON. */
-  notified: 'healthy' | 'slow' | undefined;
+  /** This node's delay as the client has last been told it. Undefined without CLIENT NOTICES ON. */
+  notifiedMs: number | undefined;
   /** Set by CLIENT REPLY. */
   replies: 'on' | 'off' | 'skip';
   /** The `OneShot` modes that the client's current command sets for its next command. */
@@ -110,7 +110,7 @@ export function newClient(id: number, remote: string, since: number, protocol: P
     isRedirectTarget: false,
     isStreaming: false,
     hasOnlyRead: false,
-    notified: undefined,
+    notifiedMs: undefined,
     replies: 'on',
     newOneShots: 0,
     subcommand: '',

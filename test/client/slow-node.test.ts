@@ -135,8 +135,11 @@ it.each(['late packets', 'a slow disk', 'a hung disk'] as const)('an idle watch 
     collect(db.watch('idle'));
     await cluster.sleep(12_000);
     slowdowns[name](cluster, node);
-    await repeat(cluster, 14_000, () => other.set('k', 'v'));
-    const used = wires.filter(({ heardMs }) => heardMs > cluster.now - 2_000).map(({ address }) => address.host);
+    await repeat(cluster, 12_000, () => other.set('k', 'v'));
+    // The unused connection for calls stays, and still receives notices.
+    const sends = wires.map((wire) => vi.spyOn(wire, 'send'));
+    await repeat(cluster, 2_000, () => other.set('k', 'v'));
+    const used = wires.filter((_, index) => sends[index]!.mock.calls.length > 0).map(({ address }) => address.host);
     expect([used.length, used.includes(node.host.name)]).toEqual([1, false]);
   }));
 
@@ -178,7 +181,7 @@ it('a notice waits for the end of a reply', () =>
     const { node, slowDown } = await onFollower(cluster);
     await cluster.client(node).ask('CLIENT NOTICES ON');
     const { byClient, output } = (node.running as NodeRuntime).node.connections;
-    const [client, connection] = [...byClient].find(([{ notified }]) => notified)!;
+    const [client, connection] = [...byClient].find(([{ notifiedMs }]) => notifiedMs === 0)!;
     vi.spyOn(connection.socket, 'writeCopy').mockReturnValue();
     const write = vi.spyOn(connection.socket, 'writeLatin1').mockReturnValue();
     const reply = Buffer.from('"a long value"\n');
@@ -270,6 +273,19 @@ it('stays if the other nodes are even slower to reach, and looks less and less o
     slowDown();
     expect(await repeat(cluster, 100_000, () => db.set('k', 'v'))).toBeLessThan(600);
     expect(packets.filter((packet) => packet === 'SESSION CLOSE\n')).toHaveLength(6);
+  }));
+
+it('leaves a node that was worth staying on, once it has become much slower', () =>
+  inCluster(async (cluster) => {
+    const { db, host, node, wires } = await onFollower(cluster);
+    for (const far of cluster.nodes)
+      if (far !== node) cluster.world.network.between(host, far.host, { ...calm, delayMs: [150, 150] });
+    const heal = latePackets(60)(cluster, node);
+    expect(await repeat(cluster, 15_000, () => db.set('k', 'v'))).toBeLessThan(150);
+    expect(wires.length).toBeGreaterThan(1);
+    heal();
+    latePackets(400)(cluster, node);
+    expect(await repeat(cluster, 60_000, () => db.set('k', 'v'))).toBeLessThan(350);
   }));
 
 it('a user who may not ask for notices gets no error', () =>
