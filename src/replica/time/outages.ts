@@ -9,8 +9,8 @@
  *
  * Invariants:
  * - An estimate is a log time, not a duration, so no outage counts twice.
- * - Only members that followed the last leader to its end count. The estimate of one that was away includes every pause
- *   of log time since, so together with one wrong clock it could expire a key early.
+ * - The estimate of a member that was away includes every pause of log time since, so together with one wrong clock it
+ *   could expire a key early. It counts without those pauses (`withoutMissedPauses`).
  */
 import { Quorum } from '../../raft/quorum.js';
 import type { Membership, NodeId, TimeEstimate } from '../../raft/types.js';
@@ -20,6 +20,17 @@ import { ClockNote, type ClockNoteHost } from './clock-note.js';
 export const maxPauseMs = 5_000;
 
 type EntryTime = Omit<TimeEstimate, 'now'>;
+
+/**
+ * A member's estimate, less the pauses of log time between its last entry and the entry `last`. Each pause has put the
+ * dates in entries further ahead of log time. A leader's wrong clock moves them too, in either direction, so any change
+ * counts as a pause.
+ */
+function withoutMissedPauses({ term, logTime, wall, now }: TimeEstimate, last: EntryTime): number {
+  if (term === last.term && logTime >= last.logTime - maxPauseMs) return now;
+  if (wall === 0 || last.wall === 0) return 0;
+  return Math.max(0, now - Math.abs(last.wall - last.logTime - (wall - logTime)));
+}
 
 export class Outages {
   readonly #host: ClockNoteHost;
@@ -80,7 +91,7 @@ export class Outages {
   estimate(last: EntryTime): TimeEstimate | undefined {
     const now = Math.floor(this.#now() + this.#offset);
     const isKnown = this.#term !== 0 && last.term === this.#term && now >= 0 && Number.isSafeInteger(now);
-    return isKnown ? { term: last.term, logTime: last.logTime, now } : undefined;
+    return isKnown ? { term: last.term, logTime: last.logTime, wall: last.wall, now } : undefined;
   }
 
   recordAnswer(from: NodeId, estimate: TimeEstimate): void {
@@ -91,7 +102,7 @@ export class Outages {
   majorityTime(last: EntryTime, membership: Membership): number {
     return new Quorum(membership).majorityIndex((id) => {
       const estimate = id === this.#host.options.id ? this.estimate(last) : this.#answers.get(id);
-      return estimate?.term === last.term && estimate.logTime >= last.logTime - maxPauseMs ? estimate.now : 0;
+      return estimate ? withoutMissedPauses(estimate, last) : 0;
     });
   }
 }

@@ -1,5 +1,5 @@
 /** TTLs run on during a long time without a leader, as far as a majority has measured it. */
-import { expect, it, vi } from 'vitest';
+import { expect, it, type MockInstance, vi } from 'vitest';
 import type { NodeRuntime } from '../../../src/server/main.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 
@@ -119,6 +119,10 @@ it('an outage counts once, however many leaders follow', async () => {
 
 const pausesOfLogTime = {
   failovers: async (cluster: SimCluster) => stopFor(cluster, 2_000, [await cluster.leader()]),
+  'clocks that were set back': async (cluster: SimCluster) => {
+    for (const { host } of cluster.nodes) if (host.state === 'running') host.jump(-60_000);
+    await stopFor(cluster, 2_000, [await cluster.leader()]);
+  },
   'a long request': async (cluster: SimCluster) => {
     const { consensus, raft } = replicaOf(await cluster.leader());
     consensus.logTime.holdAt(raft!.term, consensus.logTime.now(raft!.term));
@@ -140,6 +144,24 @@ it.each(Object.entries(pausesOfLogTime))('a member that has missed %s confirms n
   await stopFor(cluster, hourMs, [wrong], () => wrong.host.jump(dayMs));
   cluster.restart(away);
   expect(await excessMs()).toBeGreaterThanOrEqual(0);
+});
+
+it.each([
+  'leader',
+  'follower',
+])('an outage counts if the %s stopped first, and returns with one other', async (role) => {
+  const cluster = await started();
+  const leader = await cluster.leader();
+  const first = role === 'leader' ? leader : cluster.nodes.find((node) => node !== leader)!;
+  await timedKey(cluster, 'earlier');
+  cluster.powerOff(first);
+  await cluster.sleep(10_000);
+  const excessMs = await timedKey(cluster);
+  const [second, third] = cluster.nodes.filter((node) => node !== first) as [SimNode, SimNode];
+  cluster.powerOff(third);
+  await stopFor(cluster, 8 * hourMs, [second]);
+  cluster.restart(first);
+  expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
 });
 
 it('a pause of log time shortly before an outage is not added to it', async () => {
@@ -166,10 +188,37 @@ it.each(['missing', 'damaged'])('a node whose file `clock` is %s starts, and mea
   expect(Math.round((await excessMs()) / 60_000)).toBe(60);
 });
 
+it('a file `clock` of an earlier term, as 0.12 leaves it, measures nothing', async () => {
+  const cluster = await started(1);
+  const { disk } = cluster.node(1);
+  await timedKey(cluster, 'earlier');
+  const earlier = disk.content('/data/clock').slice();
+  await stopFor(cluster, hourMs, cluster.nodes, () => disk.unlink('/data/clock'));
+  const excessMs = await timedKey(cluster);
+  await stopFor(cluster, 1_000, cluster.nodes, () => disk.plant('/data/clock', earlier));
+  expect(await excessMs()).toBeGreaterThan(0);
+});
+
+it('no new cluster begins with the file `clock` of another', async () => {
+  const cluster = await started(1);
+  const node = cluster.node(1);
+  await stopFor(cluster, hourMs, cluster.nodes, () => {
+    for (const name of node.disk.list('/data')) if (name !== 'clock') node.disk.unlink(`/data/${name}`);
+  });
+  await cluster.until(() => node.failure !== undefined);
+  expect(node.failure).toContain('clock');
+});
+
 it('writes the file `clock` for no entry of a term, and again after a write has failed', async () => {
   const cluster = await started(1);
   const node = cluster.node(1);
-  const open = vi.spyOn(node.disk, 'open');
+  const realOpen = node.disk.open.bind(node.disk);
+  const closes: MockInstance[] = [];
+  const open = vi.spyOn(node.disk, 'open').mockImplementation((path, options) => {
+    const file = realOpen(path, options);
+    if (path.endsWith('/clock')) closes.push(vi.spyOn(file, 'close'));
+    return file;
+  });
   const writes = () => open.mock.calls.filter(([path]) => path.endsWith('/clock')).length;
   const excessMs = await timedKey(cluster);
   for (let count = 0; count < 100; count++, await cluster.sleep(500)) await cluster.ask(node, 'INCR n');
@@ -181,6 +230,7 @@ it('writes the file `clock` for no entry of a term, and again after a write has 
   expect(writes()).toBeLessThan(25);
   node.disk.capacity = Number.POSITIVE_INFINITY;
   await cluster.sleep(2_000);
+  expect(new Set(closes.map(({ mock }) => mock.calls.length))).toEqual(new Set([1]));
   await stopFor(cluster, hourMs);
   expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
   cluster.assertHealthy();
