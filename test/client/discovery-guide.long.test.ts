@@ -1,4 +1,4 @@
-/** The programs of docs/guides/service-discovery.md and docs/reference/locks.md, against three nodes. */
+/** The programs of docs/guides/service-discovery.md and docs/reference/{commands,locks}.md, against three nodes. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -55,6 +55,13 @@ it('the examples of locks in Python and curl acquire and release', async () => {
     'written\n',
     expect.stringMatching(/^\{"result":\[\d+,"report.*\n\{"result":1\}$/),
   ]);
+});
+
+it('the example of ENTRY and ATOMIC in Python creates its key, and then changes it', async () => {
+  for (const output of ['1\n', '2\n']) {
+    const run = start('docs/reference/commands.md', 'python');
+    expect([await run.finish(60_000), run.stdout], run.stderr).toMatchObject([{ code: 0 }, output]);
+  }
 });
 
 it('Node.js, Python and the shell see each other, through the loss of a node, a stop and a crash', async () => {

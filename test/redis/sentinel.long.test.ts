@@ -48,6 +48,10 @@ describe('one node', () => {
   it('every connection snippet in the docs is covered by a test', async () => {
     expect(await started(process.execPath, [program], [])('untested')).toEqual([]);
     expect(filesUnder('docs', '.md').filter((page) => read(page).includes('```python'))).toEqual([
+      // test/client/discovery-guide.long.test.ts runs the first three.
+      'docs/guides/service-discovery.md',
+      'docs/reference/commands.md',
+      'docs/reference/locks.md',
       'docs/reference/redis.md',
     ]);
   });
