@@ -102,6 +102,26 @@ describe('ACQUIRE', () => {
     expect(wait.value).toBe('(nil)');
   });
 
+  it('does not send a late grant as the reply to a later command', async () => {
+    const { ask, connect, cluster } = await scene();
+    await ask(`ACQUIRE job ${a} 60000`);
+    const replies = connect()(`ACQUIRE job ${b} 60000 WAIT 100`, 'BLPOP list 1');
+    await cluster.sleep(300);
+    await ask(`RELEASE ${a} job`);
+    expect(await replies).toEqual([null, null]);
+  });
+
+  it('is ended by CLIENT UNBLOCK, and keeps its place', async () => {
+    const { ask, connect, cluster } = await scene();
+    await ask(`ACQUIRE job ${a} 60000`);
+    const waiter = connect();
+    const [id] = await waiter('CLIENT ID');
+    const replies = waiter(`ACQUIRE job ${b} 60000 WAIT 9000`, `RENEW ${b} 60000 job`);
+    await cluster.sleep(100);
+    await ask(`CLIENT UNBLOCK ${id} ERROR`);
+    expect(await replies).toEqual([expect.stringMatching(/^UNBLOCKED/), 1]);
+  });
+
   it('admits the waiters of a semaphore in order, in the selected database', async () => {
     const { ask, connect, cluster } = await scene();
     const acquire = (n: number) => `ACQUIRE s ${idOf(n)} 60000 PERMITS 2 WAIT 9000`;
