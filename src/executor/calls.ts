@@ -5,6 +5,7 @@ import { Failure } from '../commands/replies/reply.js';
 import { parseShebang } from '../commands/scripts/head.js';
 import type { Script } from '../commands/scripts/run.js';
 import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
+import { isNamed } from '../protocol/command-sets/command-set.js';
 import { callsByDigest } from '../protocol/command-sets/execution.js';
 import { type ArgStream, PackedArgs } from '../store/packed-args.js';
 import { type Client, firstArgs, type Submitted } from './client.js';
@@ -86,6 +87,10 @@ export function callOf(sent: Submitted, scripts: Scripts, database: number): Cal
 export function onlyReads({ program, sequenced }: Call): boolean {
   return sequenced === undefined && !('operations' in program) && partsOf(program).every(isReading);
 }
+
+/** Whether a call is a LOCKINFO with STALE, which needs no read barrier. No value of its options can be that word. */
+export const acceptsStale = ({ program }: Call): boolean =>
+  Array.isArray(program) && isNamed(program[0], 'lockinfo') && program.slice(2).some((arg) => isNamed(arg, 'stale'));
 
 function isReading(part: Part): boolean {
   if (!('source' in part)) return !commandNamed(part[0]!)!.flags.includes('write');

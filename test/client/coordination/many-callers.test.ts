@@ -293,6 +293,41 @@ describe('many callers', () => {
     }, oneNode));
 });
 
+describe('a waiter on a follower', () => {
+  async function scene(cluster: SimCluster) {
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    const lock = await tapped(cluster, {}, [leader]).db.lock('a');
+    return { leader, follower, lock };
+  }
+
+  it('gets a released lock without a further round trip to the leader', () =>
+    inCluster(async (cluster) => {
+      const { leader, follower, lock } = await scene(cluster);
+      const next = tapped(cluster, {}, [follower]).db.lock('a');
+      await cluster.sleep(100);
+      cluster.world.network.between(follower.host, leader.host, { ...calm, delayMs: [50, 50] });
+      const startMs = cluster.now;
+      await Promise.all([lock.release(), next]);
+      // The follower hears of the commit after its own acknowledgement, which takes one round trip.
+      expect(cluster.now - startMs).toBeLessThan(75);
+    }));
+
+  it('lists behind a read barrier if its watch has heard of the release before its node', () =>
+    inCluster(async (cluster) => {
+      const { leader, follower, lock } = await scene(cluster);
+      let node = follower;
+      const waiter = tapped(cluster, {}, [follower], (address) => ({ ...address, host: node.host.name }));
+      await waiter.db.set('connected', '1');
+      node = leader;
+      const next = waiter.db.lock('a');
+      await cluster.sleep(100);
+      cluster.world.network.between(leader.host, follower.host, { ...calm, delayMs: [50, 50] });
+      await Promise.all([lock.release(), next]);
+      expect(waiter.sent('LOCKINFO')).toBe(3);
+    }));
+});
+
 describe('a wait for a lock that the same client holds', () => {
   it('causes a warning that names the lock, if the call is nested', () =>
     inCluster(async (cluster) => {
