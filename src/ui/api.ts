@@ -179,9 +179,14 @@ export type Edit =
   | { readonly action: 'set'; readonly text: Bytes; readonly ttlMs?: number | null }
   | { readonly action: 'expire'; readonly ttlMs: number | null }
   | { readonly action: 'delete' }
-  /** Sets an element of a hash, list or sorted set, or adds one to a hash, set or sorted set. */
-  | { readonly action: 'put'; readonly name: Bytes; readonly value: Bytes }
-  | { readonly action: 'remove'; readonly name: Bytes };
+  /** Adds an element to a hash, set or sorted set, unless it exists. */
+  | { readonly action: 'add'; readonly name: Bytes; readonly value: Bytes }
+  /** Changes an element that exists. `old` is its value as it was read, which identifies it in a changed list. */
+  | { readonly action: 'put'; readonly name: Bytes; readonly value: Bytes; readonly old?: Bytes }
+  | { readonly action: 'remove'; readonly name: Bytes; readonly old?: Bytes };
+
+/** What an edit requires: an unchanged key (revision 0 is an absent one), or only that it exists with this type. */
+export type Expectation = { readonly revision: number } | { readonly type: KeyType };
 
 export interface Change {
   readonly type: 'set' | 'modify' | 'delete' | 'expire' | 'touch' | 'flush';
@@ -220,7 +225,8 @@ export interface Cell {
 export interface RecordEdit {
   readonly id?: string;
   readonly text?: string;
-  readonly revision: number;
+  /** Null accepts any revision of a record that exists. */
+  readonly revision: number | null;
 }
 
 /** The result of a table's `verify`. */
@@ -458,8 +464,8 @@ export interface Requests {
   source: { request: Pick<Subject, 'kind' | 'name'>; reply: { source: Bytes | null } };
   /** Reads one key. `value` is null if the key does not exist. */
   value: { request: { key: Bytes; cursor?: string }; reply: { value: Value | null; owner?: Owner } };
-  /** Fails with `conflict` if the key has changed since `revision`. Revision 0 creates a key that must be absent. */
-  write: { request: { key: Bytes; revision: number; edit: Edit }; reply: Done };
+  /** Fails with `conflict` if the key has changed since `revision`. */
+  write: { request: { key: Bytes; edit: Edit } & Expectation; reply: Done };
   /** Searches for tables, for as long as the page polls with the same random `job`. */
   tables: {
     request: { prefix: string; job: string };
@@ -478,7 +484,7 @@ export interface Requests {
     request: { table: string } & RecordQuery;
     reply: {
       columns: readonly string[];
-      rows: readonly { id: string; cells: readonly (Cell | null)[] }[];
+      rows: readonly { id: string; isDamaged: boolean; cells: readonly (Cell | null)[] }[];
       next?: string;
       isCut: boolean;
     };

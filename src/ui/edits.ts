@@ -1,10 +1,13 @@
 /**
- * Changes a key only if it has not changed since the page read it.
+ * Changes a key only if it has not changed since the page read it, or if the user has overridden that conflict.
  *
  * A string has a revision, which ATOMIC checks. No command shows the revision of a collection, so the page has the
  * revision of the whole store at which it read the key. The edit WATCHes the key, then uses CHANGES to check that the
  * key was not written since that revision. The WATCH covers the remaining time until EXEC. WATCH exists in RESP alone,
  * so the edit has its own connection.
+ *
+ * An override checks no revision, so it succeeds on a busy key. Its commands name their element, and do nothing if
+ * that element is gone.
  */
 import { randomUUID } from 'node:crypto';
 import { on } from 'node:events';
@@ -12,8 +15,7 @@ import type { Address } from '../client/address.js';
 import { loginFor } from '../client/login.js';
 import { dial } from '../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
-import type { Bytes, Edit, KeyType } from './api.js';
-import { readFieldTtls } from './keys.js';
+import type { Bytes, Edit, Expectation, KeyType } from './api.js';
 import { type Args, type ChangePage, type Link, toBuffer } from './link.js';
 import { hasReplyCode, messageOf, sentence, UiError, unknownOutcomeError } from './problem.js';
 import { ownerOf } from './table-keys.js';
@@ -21,8 +23,10 @@ import { ownerOf } from './table-keys.js';
 const replyTimeoutMs = 15_000;
 
 const conflict = (): UiError => new UiError('conflict', 'The key has changed since it was read. Nothing was written.');
+const refusal = (reason: string): UiError => new UiError('refused', `${reason}. Nothing was written.`);
+const gone = (what: string): UiError => refusal(`The ${what} no longer exists`);
 
-export async function applyEdit(link: Link, key: Bytes, revision: number, edit: Edit): Promise<void> {
+export async function applyEdit(link: Link, key: Bytes, expected: Expectation, edit: Edit): Promise<void> {
   const owner = await ownerOf(link, key);
   if (owner?.isCertain)
     throw new UiError(
@@ -30,13 +34,23 @@ export async function applyEdit(link: Link, key: Bytes, revision: number, edit: 
       `This key belongs to the table ${owner.table}. Change its records in the Tables view.`,
     );
   const type = await link.read<KeyType | 'none'>('TYPE', key);
-  const isString = type === 'string' || type === 'none';
-  const commands = isString ? [effectOf(key, edit)] : await commandsOf(link, type, key, edit);
-  if (isString) {
-    const reply = await link.write<{ failed?: number }>('ATOMIC', 'IFREV', key, revision, ...commands.flat());
-    if (reply.failed !== undefined) throw conflict();
-  } else if (revision === 0) throw conflict();
-  else await runIfUnchanged(link, key, revision, commands);
+  if ('type' in expected && type !== expected.type) throw gone(type === 'none' ? 'key' : expected.type);
+  const revision = 'revision' in expected ? expected.revision : undefined;
+  if (type === 'string' || type === 'none') {
+    const condition = revision === undefined ? ['IFEXISTS', key] : ['IFREV', key, revision];
+    const reply = await link.write<{ failed?: number }>('ATOMIC', ...condition, ...effectOf(key, edit));
+    if (reply.failed !== undefined) throw revision === undefined ? gone('key') : conflict();
+    return;
+  }
+  if (revision === 0 || edit.action === 'set') throw conflict();
+  const commands = !('name' in edit)
+    ? [['EXISTS', key], effectOf(key, edit)]
+    : type === 'list' && revision === undefined
+      ? await commandsByValue(link, key, edit)
+      : commandsByName(type, key, edit);
+  if (await runAtomically(link, key, revision, commands)) return;
+  if (edit.action === 'add') throw refusal(`This ${type === 'hash' ? 'field' : 'member'} exists already`);
+  throw gone('name' in edit ? 'element' : 'key');
 }
 
 /** Builds an edit's ATOMIC effect. For a deletion or a TTL change, it is also a valid standalone command. */
@@ -49,9 +63,10 @@ function effectOf(key: Bytes, edit: Edit): Args {
   return edit.ttlMs === null ? ['SET', key, edit.text] : ['SETPX', key, edit.text, edit.ttlMs];
 }
 
-async function commandsOf(link: Link, type: Exclude<KeyType, 'string'>, key: Bytes, edit: Edit): Promise<Args[]> {
-  if (edit.action === 'set') throw conflict();
-  if (edit.action !== 'put' && edit.action !== 'remove') return [effectOf(key, edit)];
+type ElementEdit = Extract<Edit, { name: Bytes }>;
+
+/** The first command replies with nil, 0 or an empty list if the edit does not apply. The others then do nothing. */
+function commandsByName(type: Exclude<KeyType, 'string'>, key: Bytes, edit: ElementEdit): Args[] {
   const { name } = edit;
   if (edit.action === 'remove') {
     if (type !== 'list') return [[{ hash: 'HDEL', set: 'SREM', zset: 'ZREM', stream: 'XDEL' }[type], key, name]];
@@ -62,32 +77,52 @@ async function commandsOf(link: Link, type: Exclude<KeyType, 'string'>, key: Byt
       ['LREM', key, 1, marker],
     ];
   }
-  if (type === 'stream') throw new UiError('invalid', 'An entry of a stream cannot be changed. XADD adds one.');
-  if (type === 'set') return [['SADD', key, name]];
-  // HSET would remove the TTL of the field.
-  if (type === 'hash' && (await readFieldTtls(link, key, [name]))[0] !== undefined)
-    return [['HSETEX', key, 'KEEPTTL', 'FIELDS', 1, name, edit.value]];
-  return [
-    type === 'zset' ? ['ZADD', key, edit.value, name] : [type === 'hash' ? 'HSET' : 'LSET', key, name, edit.value],
-  ];
+  if (edit.action === 'add') {
+    if (type === 'hash') return [['HSETNX', key, name, edit.value]];
+    if (type === 'set') return [['SADD', key, name]];
+    if (type === 'zset') return [['ZADD', key, 'NX', edit.value, name]];
+  } else {
+    if (type === 'hash') return [['HSETEX', key, 'FXX', 'KEEPTTL', 'FIELDS', 1, name, edit.value]];
+    if (type === 'list') return [['LSET', key, name, edit.value]];
+    if (type === 'zset')
+      return [
+        ['ZSCORE', key, name],
+        ['ZADD', key, 'XX', edit.value, name],
+      ];
+  }
+  throw new UiError('invalid', `The page cannot ${edit.action} an element of a ${type}. Use the Console.`);
 }
 
-async function runIfUnchanged(link: Link, key: Bytes, revision: number, commands: readonly Args[]): Promise<void> {
+/** Like `commandsByName`, for a list that has changed, where the index may now be that of another element. */
+async function commandsByValue(link: Link, key: Bytes, edit: ElementEdit): Promise<Args[]> {
+  if (edit.action === 'add' || edit.old === undefined)
+    throw new UiError('invalid', "An edit of a list needs 'revision', or the element's value in 'old'.");
+  if ((await link.read<number[]>('LPOS', key, edit.old, 'COUNT', 2)).length > 1)
+    throw refusal('Several elements have this value now, so cancel and choose the element again');
+  const insertion = edit.action === 'put' ? [['LINSERT', key, 'AFTER', edit.old, edit.value]] : [];
+  return [['LPOS', key, edit.old, 'COUNT', 1], ...insertion, ['LREM', key, 1, edit.old]];
+}
+
+/** Resolves with whether the first command has found what it needs. */
+async function runAtomically(link: Link, key: Bytes, revision: number | undefined, commands: readonly Args[]) {
   const resp = openResp(link.address);
   try {
     const login = loginFor(link.address);
     const logIn = login ? [['AUTH', login.user, login.password]] : [];
     const select = link.address.database ? [['SELECT', link.address.database]] : [];
-    const watchReplies = await resp.ask([...logIn, ...select, ['WATCH', key]]).catch((error: unknown) => {
+    const watch = revision === undefined ? ['UNWATCH'] : ['WATCH', key];
+    const watchReplies = await resp.ask([...logIn, ...select, watch]).catch((error: unknown) => {
       throw new UiError('unreachable', `The node does not answer (${messageOf(error)}). Nothing was written.`);
     });
     expectSuccess(login?.isOptional ? watchReplies.slice(1) : watchReplies);
-    await expectUnchanged(link, key, revision);
+    if (revision !== undefined) await expectUnchanged(link, key, revision);
     const replies = await resp.ask([['MULTI'], ...commands, ['EXEC']]).catch((error: unknown) => {
       throw unknownOutcomeError(messageOf(error));
     });
     expectSuccess(replies.flat());
-    if (replies.at(-1) === null) throw conflict();
+    const results = replies.at(-1);
+    if (!Array.isArray(results)) throw conflict();
+    return Array.isArray(results[0]) ? results[0].length > 0 : results[0] !== null && results[0] !== 0;
   } finally {
     resp.close();
   }

@@ -1,7 +1,7 @@
 /** Checks the JSON of a request. Each function returns a field, or throws a UiError that says what it should be. */
 
 import { databaseForm, isDatabase } from '../protocol/databases.js';
-import type { Bytes, Edit, RecordEdit, RecordQuery, Search } from './api.js';
+import type { Bytes, Edit, Expectation, RecordEdit, RecordQuery, Search } from './api.js';
 import { UiError } from './problem.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -40,9 +40,14 @@ export function oneOf<const T>(from: Fields, name: string, choices: readonly T[]
   return found;
 }
 
+const keyType = (from: Fields) => oneOf(from, 'type', ['string', 'hash', 'list', 'set', 'zset', 'stream']);
+
+export const expectation = (from: Fields): Expectation =>
+  from.type === undefined ? { revision: integer(from, 'revision', 0) } : { type: keyType(from) };
+
 export const search = (from: Fields): Search => ({
   pattern: optionalBytes(from, 'pattern'),
-  type: from.type === undefined ? undefined : oneOf(from, 'type', ['string', 'hash', 'list', 'set', 'zset', 'stream']),
+  type: from.type === undefined ? undefined : keyType(from),
 });
 
 /** The table itself checks the conditions. */
@@ -57,7 +62,7 @@ export const recordQuery = (from: Fields): RecordQuery => ({
 export const recordEdit = (from: Fields): RecordEdit => ({
   id: optionalBytes(from, 'id'),
   text: optionalBytes(from, 'text'),
-  revision: integer(from, 'revision', 0),
+  revision: from.revision === null ? null : integer(from, 'revision', 0),
 });
 
 export function line(from: Fields): string {
@@ -68,7 +73,7 @@ export function line(from: Fields): string {
 
 export function edit(request: Fields): Edit {
   const from = fields(request.edit, 'edit');
-  const action = oneOf(from, 'action', ['set', 'expire', 'delete', 'put', 'remove']);
+  const action = oneOf(from, 'action', ['set', 'expire', 'delete', 'add', 'put', 'remove']);
   const ttlMs = () => (from.ttlMs === null ? null : integer(from, 'ttlMs', 1));
   switch (action) {
     case 'set':
@@ -77,9 +82,10 @@ export function edit(request: Fields): Edit {
       return { action, ttlMs: ttlMs() };
     case 'delete':
       return { action };
+    case 'add':
     case 'put':
-      return { action, name: bytes(from, 'name'), value: bytes(from, 'value') };
+      return { action, name: bytes(from, 'name'), value: bytes(from, 'value'), old: optionalBytes(from, 'old') };
     case 'remove':
-      return { action, name: bytes(from, 'name') };
+      return { action, name: bytes(from, 'name'), old: optionalBytes(from, 'old') };
   }
 }

@@ -6,12 +6,14 @@ import { DistributedError, replyOf } from '../client/core/errors.js';
 import { realPlatform } from '../client/core/real-platform.js';
 import type { Target } from '../client/db/keys.js';
 import type { Access } from '../client/tables/access.js';
-import { DbTable } from '../client/tables/db-table.js';
+import { openTable } from '../client/tables/db-table.js';
 import { type Fields, isObject, recordKey } from '../client/tables/layout.js';
 import { definitionOf, storedIndexes, tableNames } from '../client/tables/open.js';
 import { isTableError } from '../client/tables/problems.js';
-import { inTransaction } from '../client/tables/run.js';
+import { query } from '../client/tables/query.js';
+import { inTransaction, run } from '../client/tables/run.js';
 import { encode } from '../client/tables/schema/records.js';
+import { selectPage } from '../client/tables/selection.js';
 import { change } from '../client/tables/write.js';
 import type { Cell, RecordEdit, RecordQuery, Requests, TableCheck } from './api.js';
 import type { Link } from './link.js';
@@ -58,12 +60,20 @@ export class Tables {
 
   page(link: Link, name: string, { index, ...options }: RecordQuery): Reply<'records'> {
     return this.#use(link, async (engine) => {
-      const table = await open(engine, name);
-      const { items, next } = await table.page(index, { ...options, limit: pageRecords });
-      const fields = new Set(items.flatMap((item) => Object.keys(item)));
+      const table = definitionOf(name, await storedIndexes(engine, name));
+      const what = selectPage('page', table, index, { ...options, limit: pageRecords });
+      if (!what) throw new UiError('invalid', 'The cursor is not one of this index.');
+      const itemOf = (id: string, record?: Fields) => ({ id, record: record?.id === id ? record : undefined });
+      const { next, ...page } = await run(engine, table, (access) => query(access, { ...what, itemOf }));
+      const items = page.items as ReturnType<typeof itemOf>[];
+      const fields = new Set(items.flatMap(({ record = {} }) => Object.keys(record)));
       fields.delete('id');
       const columns = [...fields].slice(0, maxColumns);
-      const rows = items.map((item) => ({ id: `${item.id}`, cells: columns.map((field) => cellOf(item, field)) }));
+      const rows = items.map(({ id, record }) => ({
+        id,
+        isDamaged: !record,
+        cells: record ? columns.map((field) => cellOf(record, field)) : [],
+      }));
       return { columns, rows, next, isCut: fields.size > maxColumns };
     });
   }
@@ -81,7 +91,8 @@ export class Tables {
         // Without this check, the write would recreate a table that has just been dropped.
         await storedIndexes(access.target, name);
         const [old] = await access.read([recordKey(name, id)]);
-        if (!isInsert && (old?.revision ?? 0) !== edit.revision)
+        if (!isInsert && !old) throw new UiError('refused', 'The record no longer exists. Nothing was written.');
+        if (!isInsert && edit.revision !== null && old?.revision !== edit.revision)
           throw new UiError('conflict', 'The record has changed since it was read. Nothing was written.');
         return change(access, { id, isInsert, next, ttlMs: undefined });
       };
@@ -99,7 +110,7 @@ export class Tables {
     const clean = { records: 0, missing: 0, extra: 0, invalid: [] };
     return this.#checks.poll(job, clean, (report, signal) =>
       this.#use(link, async (engine) => {
-        const table = await open(engine, name);
+        const table = await openTable(engine, name);
         report(await table.verify({ repair, signal, onProgress: ({ records }) => report({ ...clean, records }) }));
       }),
     );
@@ -127,9 +138,6 @@ export class Tables {
     }
   }
 }
-
-const open = async (engine: Engine, name: string) =>
-  new DbTable(engine, definitionOf(name, await storedIndexes(engine, name)));
 
 function cellOf(record: Fields, field: string): Cell | null {
   if (!Object.hasOwn(record, field)) return null;

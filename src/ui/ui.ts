@@ -109,8 +109,12 @@ class Api implements Routes {
       return { value: await readValue(link, key, cursor), owner: await ownerOf(link, key) };
     },
     write: async (request) => {
-      const [key, revision] = [check.bytes(request, 'key'), check.integer(request, 'revision', 0)];
-      await applyEdit(this.#link(request), key, revision, check.edit(request));
+      await applyEdit(
+        this.#link(request),
+        check.bytes(request, 'key'),
+        check.expectation(request),
+        check.edit(request),
+      );
       return {};
     },
     watch: async (request) => {
@@ -141,7 +145,10 @@ class Api implements Routes {
     },
     node: async (request) => {
       const action = check.oneOf(request, 'action', ['kill', 'freeze', 'continue', 'restart']);
-      this.#localNodes().control(check.integer(request, 'id', 1), action);
+      const id = check.integer(request, 'id', 1);
+      const nodes = this.#localNodes();
+      // A page that lags behind may ask again, which must not kill the node that has just started.
+      if (action !== 'restart' || nodes.stateOf(id) !== 'running') nodes.control(id, action);
       return {};
     },
     demo: async (request) => {

@@ -1,4 +1,4 @@
-import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
+import { type Browser, chromium, type Dialog, type Locator, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
 import { Client, connect } from '../../src/client/client.js';
 import { freePort, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
@@ -13,6 +13,7 @@ let browser: Browser;
 export let page: Page;
 /** Exceptions, dialogs, breaches of the CSP, and requests to other servers. */
 let incidents: string[];
+let onDialog: ((dialog: Dialog) => void) | undefined;
 
 beforeAll(async () => {
   folder = temporaryDirectory();
@@ -34,8 +35,10 @@ beforeEach(async () => {
   page = await browser.newPage({ viewport: { width: 1280, height: 760 }, reducedMotion: 'reduce' });
   page.setDefaultTimeout(deadlineMs);
   incidents = [];
+  onDialog = undefined;
   page.on('pageerror', (error) => incidents.push(error.message));
   page.on('dialog', (dialog) => {
+    if (onDialog) return onDialog(dialog);
     incidents.push(`a dialog: ${dialog.message()}`);
     void dialog.dismiss();
   });
@@ -63,6 +66,18 @@ export const health = (word: string) => shows(page.getByRole('banner'), word);
 export const go = (view: string) => page.getByRole('link', { name: view }).click();
 export const figure = async (label: string): Promise<number> =>
   Number((await page.locator(`dt:text-is("${label}") + dd`).innerText()).replaceAll(',', ''));
+
+/** Does something that makes the page ask one question, answers it, and returns the question. */
+export async function answering(accepts: boolean, act: () => Promise<unknown>): Promise<string> {
+  const question = new Promise<string>((resolve) => {
+    onDialog = (dialog) => {
+      onDialog = undefined;
+      resolve((accepts ? dialog.accept() : dialog.dismiss()).then(() => dialog.message()));
+    };
+  });
+  await act();
+  return await question;
+}
 
 export async function leader(): Promise<number> {
   const headline = () => textOf(page.getByRole('heading', { level: 1 }));

@@ -138,7 +138,7 @@ describe('Keys', () => {
       expect(await db.get('edit/a')).toBe(theirs);
     };
     await collide('dropped', 'second');
-    await button('Discard my change').click();
+    await button('Cancel').click();
     await shows(region('Key'), 'second');
     await collide('mine', 'the third');
     await button('Save anyway').click();
@@ -232,7 +232,7 @@ describe('Keys', () => {
   });
 
   it('opens a stream at its newest entry, and shows hash field TTLs and preserves them in an edit', async () => {
-    await send('XADD new/s 1-1 a old', 'XADD new/s 2-1 a new', 'HSET new/h a 1 b 2', 'HEXPIRE new/h 37800 FIELDS 1 b');
+    await send('XADD new/s 1-1 a old', 'XADD new/s 2-1 a new', 'HSET new/h a 1 b 2', 'HEXPIRE new/h 36000 FIELDS 1 b');
     await page.goto(`${served.url}#keys?prefix=new/&key=new/s`);
     await shows(region('Key'), /2-1\s+a new.*1-1\s+a old/s);
     await button('new/h').click();

@@ -127,7 +127,7 @@ describe('keys', () => {
     expect((await client.get(bytes))!.toString('hex')).toBe('800d0a5cf09f9280');
     expect((await served.post('keys', { prefix })).rows).toMatchObject([{ key, preview: text }]);
     await client.command('HSET', Buffer.from('bin\xff', 'latin1'), 'a', '1');
-    await write(prefix, (await read(prefix)).revision, { action: 'put', name: text, value: text });
+    await write(prefix, (await read(prefix)).revision, { action: 'add', name: text, value: text });
     expect((await read(prefix)).elements).toContainEqual({ name: text, value: text });
   });
 
@@ -165,7 +165,7 @@ describe('keys', () => {
     expect((await read(key)).elements).not.toContainEqual(element);
     await expect(write(key, revision, { action: 'delete' })).rejects.toMatchObject({ code: 'conflict' });
     if (key !== 'stream') {
-      await write(key, (await read(key)).revision, { action: 'put', ...element });
+      await write(key, (await read(key)).revision, { action: key === 'list' ? 'put' : 'add', ...element });
       expect((await read(key)).elements).toContainEqual(element);
     }
     await write(key, (await read(key)).revision, { action: 'delete' });

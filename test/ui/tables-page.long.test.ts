@@ -3,6 +3,7 @@ import { defineTable, unchecked } from '../../src/client/tables/definition.js';
 import { runProgram } from '../support/cluster.js';
 import {
   alerts,
+  answering,
   at,
   browse,
   button,
@@ -97,7 +98,7 @@ describe('Tables', () => {
       await save(record);
       await shows(alerts(), reason);
     }
-    await go('u2');
+    await answering(true, () => go('u2'));
     await button('Delete').click();
     await shows(region('Record'), 'Delete this record?');
     await button('Delete').click();

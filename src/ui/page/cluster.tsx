@@ -45,11 +45,14 @@ export function ClusterView({ live }: { readonly live: Live }) {
   );
 }
 
+const revivalOf = (member?: Member): [NodeAction, string] =>
+  member?.process === 'frozen' ? ['continue', 'Resume'] : ['restart', 'Restart'];
+
 function MemberRow({ member, cluster }: { readonly member: Member; readonly cluster: Cluster }) {
   const { id, process } = member;
   const status = isUp(member) ? member.status : undefined;
   const { run, failure } = useAction();
-  const button = (action: NodeAction, label: string, isDisabled = false) => (
+  const button = (action: NodeAction, label: string, isDisabled: boolean) => (
     <button
       type="button"
       aria-label={`${label} node ${id}`}
@@ -72,8 +75,9 @@ function MemberRow({ member, cluster }: { readonly member: Member; readonly clus
         <span class="muted address">{member.address}</span>
         {process && (
           <div class="buttons">
-            {process === 'frozen' ? button('continue', 'Resume') : button('freeze', 'Freeze', process === 'killed')}
-            {process === 'killed' ? button('restart', 'Restart') : button('kill', 'Kill')}
+            {button('freeze', 'Freeze', process !== 'running')}
+            {button('kill', 'Kill', process === 'killed')}
+            {button(...revivalOf(member), process === 'running')}
           </div>
         )}
       </div>
@@ -98,27 +102,20 @@ function MemberRow({ member, cluster }: { readonly member: Member; readonly clus
   );
 }
 
-/** The next step of a newcomer's tour: start the load, kill the leader, bring the node back. */
-function nextStep(demo: Demo, cluster: Cluster): { hint: string; label: string; act?: () => Promise<unknown> } {
-  const stoppedMember = cluster.members.find(({ process }) => process === 'killed' || process === 'frozen');
-  const leader = leaderOf(cluster);
-  if (stoppedMember) {
-    const [action, verb] =
-      stoppedMember.process === 'killed' ? (['restart', 'Restart'] as const) : (['continue', 'Resume'] as const);
-    const hint = `Bring node ${stoppedMember.id} back, and watch it catch up.`;
-    return { hint, label: `${verb} the node`, act: () => request('node', { id: stoppedMember.id, action }) };
-  }
-  if (!demo.isRunning) {
-    const hint = 'First start a load of expiring keys under demo/.';
-    return { hint, label: 'Start the load', act: () => request('demo', { run: true }) };
-  }
-  const act = leader && (() => request('node', { id: leader.id, action: 'kill' }));
-  return { hint: 'Now kill the leader. No write may be lost.', label: 'Kill the leader', act };
-}
-
+/** A newcomer's tour: start the load, kill the leader, bring the node back. Each step has a button of its own. */
 function DemoCard({ demo, cluster }: { readonly demo: Demo; readonly cluster: Cluster }) {
   const { run, failure } = useAction();
-  const { hint, label, act } = nextStep(demo, cluster);
+  const stopped = cluster.members.find(({ process }) => process === 'killed' || process === 'frozen');
+  const victim = demo.isRunning && !stopped && leaderOf(cluster);
+  const [revival, verb] = revivalOf(stopped);
+  const hint = demo.isRunning
+    ? 'Now kill the leader. No write may be lost.'
+    : 'First start a load of expiring keys under demo/.';
+  const step = (label: string, act: (() => Promise<unknown>) | false | undefined, isNext = Boolean(act)) => (
+    <button type="button" class={isNext ? 'primary' : ''} aria-disabled={!act} onClick={() => act && run(act)}>
+      {label}
+    </button>
+  );
   const pause =
     demo.longestPauseMs < 1000 ? `${count(demo.longestPauseMs)} ms` : `${rounded(demo.longestPauseMs / 1000)} s`;
   return (
@@ -133,17 +130,13 @@ function DemoCard({ demo, cluster }: { readonly demo: Demo; readonly cluster: Cl
       <p class="muted small">
         {counted(demo.verified, 'write')} read back · {count(demo.failed)} not acknowledged
       </p>
-      <p class="hint">{hint}</p>
-      <div class="buttons">
-        <button type="button" class="primary" aria-disabled={!act} onClick={() => act && run(act)}>
-          {label}
-        </button>
-        {demo.isRunning && (
-          <button type="button" onClick={() => run(() => request('demo', { run: false }))}>
-            Stop the load
-          </button>
-        )}
+      <div class="steps">
+        {step('Start the load', !demo.isRunning && (() => request('demo', { run: true })), !demo.isRunning && !stopped)}
+        {step('Stop the load', demo.isRunning && (() => request('demo', { run: false })), false)}
+        {step('Kill the leader', victim && (() => request('node', { id: victim.id, action: 'kill' })))}
+        {step(`${verb} the node`, stopped && (() => request('node', { id: stopped.id, action: revival })))}
       </div>
+      <p class="hint">{stopped ? `Bring node ${stopped.id} back, and watch it catch up.` : hint}</p>
       {/* Without a leader, the headline says why the load waits. */}
       <Notice>{failure?.message ?? (leaderOf(cluster) && demo.problem)}</Notice>
     </Card>

@@ -1,17 +1,18 @@
 /**
  * The forms that write. A write carries the revision that its form began with, so it never replaces a value that the
- * user has not seen. After a conflict the draft stays, the key's present state is shown, and a second submit carries
- * the revision of that state.
+ * user has not seen. After a conflict the draft stays, the key's present state is shown, and only a separate
+ * button overrides the conflict.
  */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { Bytes, Edit, Element, KeyType, Value } from '../api.js';
-import { request, useAction } from './connection.js';
+import { useLeaveQuestion, type View } from './address.js';
+import { type Failure, request, useAction } from './connection.js';
 import { fromInput, invisibleInBlock, quoted, toInput, unquoted } from './format.js';
 import { Block, Notice, Text, verbatim } from './parts.js';
 
 export interface Draft {
-  readonly kind: 'text' | 'element' | 'remove' | 'lifetime' | 'delete';
+  readonly kind: 'text' | 'element' | 'remove' | 'lifetime' | 'persist' | 'delete';
   /** The element to change or remove; absent for a new one. */
   readonly element?: Element;
   readonly seen: Value;
@@ -29,24 +30,76 @@ export const columns: Readonly<Record<KeyType, readonly [string, string?]>> = {
 
 type Fields = Readonly<Partial<Record<'name' | 'text' | 'quoted' | 'seconds', string>>>;
 
-/** A form that focuses its first field or button, and also submits on Ctrl-Enter. */
-export function Form({ onSubmit, children }: { onSubmit: (fields: Fields) => void; children: ComponentChildren }) {
+interface FormProps {
+  readonly view: View;
+  readonly verb: 'Save' | 'Create' | 'Remove' | 'Delete';
+  /** Resolves with the key or id that it has written, or with undefined if the form must stay open. */
+  readonly write: (fields: Fields, isOverride: boolean) => Promise<Bytes | undefined>;
+  readonly canOverride: boolean;
+  readonly explain: (failure: Failure | undefined) => ComponentChildren;
+  readonly onDone: (name: Bytes) => void;
+  readonly onCancel: () => void;
+  readonly children: ComponentChildren;
+}
+
+export const pendingQuestion = 'A write is in progress, and cannot be cancelled. Leave without seeing its outcome?';
+
+/** A form that stays open until its write has an outcome. It focuses its first control, and submits on Ctrl-Enter. */
+export function WriteForm({ view, verb, write, canOverride, explain, onDone, onCancel, children }: FormProps) {
   const form = useRef<HTMLFormElement>(null);
+  const isClosed = useRef(false);
+  const { run, failure, isBusy } = useAction();
+  const offersOverride = canOverride && failure?.code === 'conflict';
+  // Read the fields directly, because FormData may turn LF into CR LF.
+  const inputs = () => [...form.current!.querySelectorAll<HTMLInputElement>('[name]')];
   useEffect(() => form.current?.querySelector<HTMLElement>('input, textarea, button')?.focus(), []);
+  useLeaveQuestion(view, () => {
+    if (isClosed.current) return undefined;
+    if (isBusy) return pendingQuestion;
+    return inputs().some((input) => input.value !== input.defaultValue) ? 'Discard what you have typed?' : undefined;
+  });
+  const close = (then: () => void): void => {
+    isClosed.current = true;
+    then();
+  };
+  const submit = (isOverride: boolean) =>
+    run(async () => {
+      const written = await write(Object.fromEntries(inputs().map(({ name, value }) => [name, value])), isOverride);
+      if (written !== undefined && form.current) close(() => onDone(written));
+    });
+  const tone = verb === 'Delete' || verb === 'Remove' ? 'primary danger' : 'primary';
   return (
     <form
       ref={form}
       onKeyDown={({ key, ctrlKey, metaKey }) =>
         key === 'Enter' && (ctrlKey || metaKey) && form.current?.requestSubmit()
       }
+      onBeforeInput={(event) => isBusy && event.preventDefault()}
       onSubmit={(event) => {
         event.preventDefault();
-        // Read the fields directly, because FormData may turn LF into CR LF.
-        const fields = event.currentTarget.querySelectorAll<HTMLInputElement>('[name]');
-        onSubmit(Object.fromEntries([...fields].map(({ name, value }) => [name, value])));
+        if (!offersOverride) void submit(false);
       }}
     >
       {children}
+      {explain(failure)}
+      <div class="buttons">
+        <button type="submit" class={tone} aria-disabled={isBusy || offersOverride}>
+          {verb}
+        </button>
+        <button type="button" aria-disabled={isBusy} onClick={() => isBusy || close(onCancel)}>
+          Cancel
+        </button>
+        {offersOverride && (
+          <button type="button" class="danger" aria-disabled={isBusy} onClick={() => submit(true)}>
+            {verb} anyway
+          </button>
+        )}
+      </div>
+      {isBusy && (
+        <p class="muted small" role="status">
+          Waiting for the outcome…
+        </p>
+      )}
     </form>
   );
 }
@@ -73,40 +126,48 @@ function textOf(fields: Fields): Bytes {
   return bytes;
 }
 
-function SecondsField() {
+function SecondsField({ ttlMs, placeholder }: { readonly ttlMs?: number | null; readonly placeholder?: string }) {
+  const seconds = ttlMs ? String(Math.ceil(ttlMs / 1000)) : '';
   return (
     <label>
       <span>TTL in seconds</span>
-      <input {...verbatim} name="seconds" inputMode="decimal" placeholder="unlimited" />
+      <input {...verbatim} name="seconds" inputMode="decimal" placeholder={placeholder} defaultValue={seconds} />
     </label>
   );
 }
 
-function ttlOf({ seconds = '' }: Fields): number | null {
-  if (seconds.trim() === '') return null;
+function ttlOf({ seconds = '' }: Fields): number {
   const ms = Math.round(Number(seconds) * 1000);
-  if (!(ms > 0 && Number.isSafeInteger(ms))) throw new Error('The TTL must be a number of seconds above 0, or empty.');
+  if (!(ms > 0 && Number.isSafeInteger(ms))) throw new Error('The TTL must be a number of seconds above 0.');
   return ms;
 }
 
 function editOf({ kind, element }: Draft, fields: Fields): Edit {
-  const name = element?.name ?? fromInput(fields.name ?? '');
   if (kind === 'text') return { action: 'set', text: textOf(fields) };
-  if (kind === 'element') return { action: 'put', name, value: textOf(fields) };
+  if (kind === 'delete') return { action: 'delete' };
   if (kind === 'lifetime') return { action: 'expire', ttlMs: ttlOf(fields) };
-  return kind === 'remove' ? { action: 'remove', name } : { action: 'delete' };
+  if (kind === 'persist') return { action: 'expire', ttlMs: null };
+  if (!element) return { action: 'add', name: fromInput(fields.name ?? ''), value: textOf(fields) };
+  const target = { name: element.name, old: element.value };
+  return kind === 'remove' ? { action: 'remove', ...target } : { action: 'put', ...target, value: textOf(fields) };
 }
 
 function DraftFields({ draft: { kind, element, seen } }: { readonly draft: Draft }) {
   const [nameHeading, valueHeading] = columns[seen.type];
   if (kind === 'text') return <TextField label="Value" bytes={seen.text ?? ''} rows={8} />;
-  if (kind === 'lifetime') return <SecondsField />;
+  if (kind === 'lifetime') return <SecondsField ttlMs={seen.ttlMs} />;
+  if (kind === 'persist') return <p>Remove the TTL? The key will never expire.</p>;
   if (kind === 'delete') return <p>Delete this key? That cannot be undone.</p>;
   return (
     <>
       {element ? (
         <p>
           {kind === 'remove' ? `Remove ${nameHeading.toLowerCase()}` : nameHeading} <Text bytes={element.name} />
+          {seen.type === 'list' && (
+            <>
+              , <Text bytes={element.value} />
+            </>
+          )}
           {kind === 'remove' && '?'}
         </p>
       ) : (
@@ -127,93 +188,101 @@ interface EditorProps {
   readonly draft: Draft;
   /** The key as the page shows it now; null if it is gone. */
   readonly value: Value | null | undefined;
-  readonly onConflict: () => void;
+  readonly refresh: () => void;
   readonly onDone: () => void;
   readonly onCancel: () => void;
 }
 
-export function Editor({ name, draft, value, onConflict, onDone, onCancel }: EditorProps) {
-  const { run, failure, isBusy } = useAction();
-  const isConflict = failure?.code === 'conflict';
-  useEffect(() => {
-    if (isConflict) onConflict();
-  }, [failure]);
-  const isRemoval = draft.kind === 'delete' || draft.kind === 'remove';
-  const verb = { delete: 'Delete', remove: 'Remove' }[draft.kind as string] ?? 'Save';
-  const canWrite = !isConflict || value !== null || draft.kind === 'text';
-  const submit = (fields: Fields) =>
-    run(async () => {
-      const revision = isConflict ? (value?.revision ?? 0) : draft.seen.revision;
-      await request('write', { key: name, revision, edit: editOf(draft, fields) });
-      onDone();
-    });
+const verbs = {
+  text: 'Save',
+  element: 'Save',
+  lifetime: 'Save',
+  persist: 'Remove',
+  remove: 'Remove',
+  delete: 'Delete',
+} as const;
 
-  return (
-    <Form onSubmit={submit}>
-      <DraftFields draft={draft} />
+export function Editor({ name, draft, value, refresh, onDone, onCancel }: EditorProps) {
+  const { kind, element, seen } = draft;
+  // In a list that has changed, only its value identifies an element.
+  const hasTwin = seen.type === 'list' && seen.elements?.some((one) => one !== element && one.value === element?.value);
+  const write = async (fields: Fields, isOverride: boolean) => {
+    const expected = isOverride ? { type: seen.type } : { revision: seen.revision };
+    await request('write', { key: name, ...expected, edit: editOf(draft, fields) }).finally(refresh);
+    return name;
+  };
+  const explain = (failure?: Failure) => (
+    <>
       <Notice>
-        {isConflict && value === null ? 'The key no longer exists. Nothing was written.' : failure?.message}
+        {failure?.code === 'conflict' && value === null
+          ? 'The key no longer exists. Nothing was written.'
+          : failure?.message}
       </Notice>
-      {isConflict && draft.kind === 'text' && value?.text !== undefined && (
+      {failure && kind === 'text' && value?.text !== undefined && value.revision !== seen.revision && (
         <figure class="value">
           <figcaption>The value now</figcaption>
           <Block bytes={value.text} />
         </figure>
       )}
-      <div class="buttons">
-        {canWrite && (
-          <button type="submit" class={isRemoval ? 'primary danger' : 'primary'} aria-disabled={isBusy}>
-            {isConflict ? `${verb} anyway` : verb}
-          </button>
-        )}
-        <button type="button" onClick={onCancel}>
-          {isConflict ? 'Discard my change' : 'Cancel'}
-        </button>
-      </div>
-    </Form>
+    </>
+  );
+  const canOverride = value?.type === seen.type && !hasTwin;
+  return (
+    <WriteForm view="Keys" verb={verbs[kind]} {...{ write, canOverride, explain, onDone, onCancel }}>
+      <DraftFields draft={draft} />
+    </WriteForm>
   );
 }
 
-export function NewKey(props: { prefix: Bytes; onOpen: (key: Bytes) => void; onClose: () => void }) {
-  const { run, failure, isBusy } = useAction();
+export function NewKey({
+  prefix,
+  onOpen,
+  onClose,
+}: {
+  prefix: Bytes;
+  onOpen: (key: Bytes) => void;
+  onClose: () => void;
+}) {
   const key = useRef('');
-  const isTaken = failure?.code === 'conflict';
-  const submit = (fields: Fields) =>
-    run(async () => {
-      if (!fields.name) throw new Error('The key needs a name.');
-      key.current = fromInput(fields.name);
-      const edit = { action: 'set', text: textOf(fields), ttlMs: ttlOf(fields) } as const;
-      await request('write', { key: key.current, revision: 0, edit });
-      props.onOpen(key.current);
-    });
+  const write = async (fields: Fields) => {
+    if (!fields.name) throw new Error('The key needs a name.');
+    key.current = fromInput(fields.name);
+    const edit = { action: 'set', text: textOf(fields), ttlMs: fields.seconds?.trim() ? ttlOf(fields) : null } as const;
+    await request('write', { key: key.current, revision: 0, edit });
+    return key.current;
+  };
+  const explain = (failure?: Failure) =>
+    failure?.code === 'conflict' ? (
+      <Notice>
+        This key exists already. Choose another name.{' '}
+        <button type="button" onClick={() => onOpen(key.current)}>
+          Open the key
+        </button>
+      </Notice>
+    ) : (
+      <Notice>{failure?.message}</Notice>
+    );
   return (
-    <section class="card pane" aria-label="New key" onKeyDown={(event) => event.key === 'Escape' && props.onClose()}>
+    <section class="card pane" aria-label="New key" onKeyDown={(event) => event.key === 'Escape' && onClose()}>
       <header>
         <h2>New key</h2>
       </header>
-      <Form onSubmit={submit}>
+      <WriteForm
+        view="Keys"
+        verb="Create"
+        canOverride={false}
+        onDone={onOpen}
+        onCancel={onClose}
+        {...{ write, explain }}
+      >
         <label>
           <span>Key</span>
-          <input {...verbatim} name="name" defaultValue={toInput(props.prefix)} />
+          <input {...verbatim} name="name" defaultValue={toInput(prefix)} />
         </label>
         <TextField label="Value" bytes="" rows={8} />
-        <SecondsField />
-        <Notice>{isTaken ? 'This key exists already. Choose another name, or open it.' : failure?.message}</Notice>
-        <div class="buttons">
-          <button type="submit" class="primary" aria-disabled={isBusy}>
-            Create
-          </button>
-          {isTaken && (
-            <button type="button" onClick={() => props.onOpen(key.current)}>
-              Open the key
-            </button>
-          )}
-          <button type="button" onClick={props.onClose}>
-            Cancel
-          </button>
-        </div>
-        <p class="muted small">This makes a string. Make other types in the Console, with HSET, RPUSH and so on.</p>
-      </Form>
+        <SecondsField placeholder="unlimited" />
+      </WriteForm>
+      <p class="muted small">This makes a string. Make other types in the Console, with HSET, RPUSH and so on.</p>
     </section>
   );
 }

@@ -1,7 +1,7 @@
 /** The Keys view: a live, paged list of the keys under a prefix, beside a pane for the selected key. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Bytes, Change, KeyType, ListedKey, Search } from '../api.js';
-import { useScoped, type ViewProps } from './address.js';
+import type { Bytes, Change, KeyType, ListedKey } from '../api.js';
+import { mayLeave, type Place, useScoped, type ViewProps } from './address.js';
 import { cachedValue } from './cached.js';
 import { type ChangeListeners, type Changes, failureOf, request, useQuery } from './connection.js';
 import { NewKey } from './editor.js';
@@ -84,31 +84,33 @@ function Folders({ prefix, isShown, onChoose }: { prefix: Bytes; isShown: boolea
 type Tool = 'new' | 'memory' | 'delete';
 type Pane = { readonly key: Bytes } | Tool | undefined;
 
-/** Tracks the open pane. The open key is in the URL; the delete pane closes when the prefix changes. */
-function usePane({ place: { typed, key }, go }: ViewProps): [Pane, (pane: Pane) => void] {
+/** Tracks the open pane. The open key is in the URL; the delete pane closes when the prefix or the search changes. */
+function usePane({ place, go }: ViewProps): [Pane, (pane: Pane) => void] {
   const [tool, setTool] = useState<Tool>();
-  const [isSamePrefix, setSamePrefix] = useScoped<boolean>(typed);
-  const setPane = (pane: Pane): void => {
-    setTool(typeof pane === 'string' ? pane : undefined);
-    setSamePrefix(true);
-    go({ typed, key: typeof pane === 'object' ? pane.key : undefined });
+  const [isSameList, setSameList] = useScoped<boolean>(JSON.stringify([place.typed, place.pattern, place.type]));
+  const pane = place.key !== undefined ? { key: place.key } : tool === 'delete' && !isSameList ? undefined : tool;
+  const setPane = (next: Pane): void => {
+    const key = typeof next === 'object' ? next.key : undefined;
+    if ((key === undefined ? next === pane : key === place.key) || !mayLeave('Keys')) return;
+    setTool(typeof next === 'string' ? next : undefined);
+    setSameList(true);
+    go({ ...place, key });
   };
-  return [key !== undefined ? { key } : tool === 'delete' && !isSamePrefix ? undefined : tool, setPane];
+  return [pane, setPane];
 }
 
-function useKeyPage(prefix: Bytes, isActive: boolean) {
-  const [search, setSearch] = useState<Search>({});
+function useKeyPage(prefix: Bytes, { place, isShown: isActive }: ViewProps) {
+  const search = { pattern: fromInput(place.pattern ?? ''), type: keyTypes.find((type) => type === place.type) };
   const [cursors = [], setCursors] = useScoped<readonly Bytes[]>(JSON.stringify([prefix, search]));
   const isSearch = Boolean(search.pattern || search.type);
   const intervalMs = isSearch ? searchIntervalMs : undefined;
   const page = useQuery('keys', { prefix, ...search, from: cursors.at(-1) }, { isActive, intervalMs });
   const refresh = useRef<() => void>(null);
   refresh.current = isSearch ? null : page.refresh;
-  return { page, cursors, setCursors, search, setSearch, isSearch, onChange: () => refresh.current?.() };
+  return { page, cursors, setCursors, isSearch, onChange: () => refresh.current?.() };
 }
 
-function SearchFields({ search, onChange }: { readonly search: Search; readonly onChange: (to: Search) => void }) {
-  const setType = (name: string) => onChange({ ...search, type: keyTypes.find((type) => type === name) });
+function SearchFields({ place, onChange }: { readonly place: Place; readonly onChange: (to: Partial<Place>) => void }) {
   return (
     <div class="toolbar">
       <label class="prefix">
@@ -116,12 +118,16 @@ function SearchFields({ search, onChange }: { readonly search: Search; readonly 
         <input
           {...verbatim}
           placeholder="after the prefix, such as *:cart"
-          onInput={(event) => onChange({ ...search, pattern: fromInput(event.currentTarget.value) })}
+          value={place.pattern ?? ''}
+          onInput={(event) => onChange({ pattern: event.currentTarget.value })}
         />
       </label>
-      <select aria-label="Type" autocomplete="off" onChange={(event) => setType(event.currentTarget.value)}>
-        {['all types', ...keyTypes].map((type) => (
-          <option key={type}>{type}</option>
+      <select aria-label="Type" autocomplete="off" onChange={(event) => onChange({ type: event.currentTarget.value })}>
+        <option value="">all types</option>
+        {keyTypes.map((type) => (
+          <option key={type} selected={type === place.type}>
+            {type}
+          </option>
         ))}
       </select>
     </div>
@@ -150,11 +156,14 @@ export function KeysView(props: Props) {
   const opener = useRef<HTMLElement>(null);
   const list = useRef<HTMLElement>(null);
   const prefix = fromInput(typed);
-  const { page, cursors, setCursors, search, setSearch, isSearch, onChange } = useKeyPage(prefix, props.isShown);
+  const { page, cursors, setCursors, isSearch, onChange } = useKeyPage(prefix, props);
   const { recent, problem, isLive } = useChanges(props, prefix, onChange);
   const sums = useUsage(prefix, props.isShown, deletions);
   const rows = page.reply?.rows ?? [];
-  const choosePrefix = (text: string, how?: 'replaceState'): void => props.go({ typed: text, key: selected }, how);
+  const filter = (to: Partial<Place>, how?: 'replaceState'): void => {
+    if (pane !== 'delete' || mayLeave('Keys')) props.go({ ...props.place, ...to }, how);
+  };
+  const choosePrefix = (text: string, how?: 'replaceState'): void => filter({ typed: text }, how);
   const open = (next: typeof pane, button: HTMLElement): void => {
     opener.current = button;
     setPane(next);
@@ -183,7 +192,7 @@ export function KeysView(props: Props) {
             New key
           </button>
         </div>
-        <SearchFields search={search} onChange={setSearch} />
+        <SearchFields place={props.place} onChange={(to) => filter(to, 'replaceState')} />
         <Folders prefix={prefix} isShown={props.isShown} onChoose={choosePrefix} />
         <Totals text={totalOf(sums)} canDelete={prefix !== '' && !isSearch && rows.length > 0} open={open} />
         <Notice>{page.failure?.message ?? (problem && `Changes are not shown live. ${problem}`)}</Notice>
@@ -194,7 +203,13 @@ export function KeysView(props: Props) {
         {rows.length > 0 && (
           <KeyTable {...{ rows, recent, selected, open }} isCached={props.isCached} time={page.time} />
         )}
-        <Pager cursors={cursors} next={page.reply?.next} onChange={setCursors} />
+        <Pager
+          cursors={cursors}
+          next={page.reply?.next}
+          rows={page.reply?.rows.length}
+          isSearch={isSearch}
+          onChange={setCursors}
+        />
       </section>
       {pane === undefined && (
         <div class="overview">

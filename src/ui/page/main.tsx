@@ -14,7 +14,7 @@ import './console.css';
 import './queues.css';
 import './clients.css';
 import './tables.css';
-import { DATABASE_COUNT } from '../../protocol/databases.js';
+import { DATABASE_COUNT, databaseForm } from '../../protocol/databases.js';
 import { ActivityView, ReservationNotice } from './activity.js';
 import { hashOf, useAddress, views } from './address.js';
 import { isCached } from './caches.js';
@@ -25,14 +25,18 @@ import { ConsoleView } from './console.js';
 import { healthOf } from './health.js';
 import { KeysView } from './keys.js';
 import { LocksView } from './locks.js';
-import { Notice, Text } from './parts.js';
+import { ignoreRepeatedPresses, Notice, Text } from './parts.js';
 import { QueuesView, useHasQueues } from './queues.js';
 import { TablesView } from './tables.js';
 
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
 
 /** Switches database. Replaces the history entry, as a page restored by Back would show the wrong selection. */
-const chooseDatabase = ({ value }: HTMLSelectElement): void => location.replace(`?db=${value}${location.hash}`);
+function chooseDatabase(select: HTMLSelectElement): void {
+  location.replace(`?db=${select.value}${location.hash}`);
+  // The user may choose to stay, for the sake of an unsaved edit.
+  select.value = String(database);
+}
 
 function User() {
   const [isDenied, setDenied] = useState(false);
@@ -132,4 +136,15 @@ function App() {
   );
 }
 
-render(<App />, document.body);
+const requestedDatabase = new URLSearchParams(location.search).get('db') ?? '0';
+const noSuchDatabase = (
+  <main>
+    <Notice>
+      There is no database <Text bytes={requestedDatabase} />: db must be {databaseForm}.{' '}
+      <a href={`?db=0${location.hash}`}>Open database 0</a>
+    </Notice>
+  </main>
+);
+
+ignoreRepeatedPresses();
+render(requestedDatabase === String(database) ? <App /> : noSuchDatabase, document.body);

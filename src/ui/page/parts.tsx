@@ -1,6 +1,6 @@
 /** Components of all views. Keys and values reach the document only through `Text`, `Shortened` and `Block`. */
 import type { ComponentChildren } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Bytes, Owner } from '../api.js';
 import { hashOf } from './address.js';
 import { count, duration, escapes, indented, invisibleInBlock, invisibleInLine, toInput } from './format.js';
@@ -84,10 +84,10 @@ export function Notice({ children, isWarning }: Parent & { readonly isWarning?: 
   );
 }
 
-/** A link to a table, or to one of its records. */
-export function TableLink({ table, id }: Pick<Owner, 'table' | 'id'>) {
+/** A link to a table, or to one of its records. `typed` is the prefix that the Tables view keeps. */
+export function TableLink({ table, id, typed = '' }: Pick<Owner, 'table' | 'id'> & { readonly typed?: string }) {
   return (
-    <a href={hashOf('Tables', { typed: '', table, key: id })}>
+    <a href={hashOf('Tables', { typed, table, key: id })}>
       <Text bytes={id ?? table} />
     </a>
   );
@@ -167,10 +167,25 @@ export function PrefixInput({ value, onInput }: { readonly value: string; readon
   );
 }
 
-/** Previous and Next buttons. `cursors` holds the start cursors of the pages from the second to the current one. */
-export function Pager(props: { cursors: readonly string[]; next?: string | null; onChange: (to: string[]) => void }) {
-  const { cursors, next, onChange } = props;
+interface PagerProps {
+  /** The start cursors of the pages from the second to the current one. */
+  readonly cursors: readonly string[];
+  readonly next?: string | null;
+  /** The number of rows on this page; undefined while it loads. */
+  readonly rows?: number;
+  /** The last page of a search may be empty from the start. */
+  readonly isSearch?: boolean;
+  readonly onChange: (to: string[]) => void;
+}
+
+/** Previous and Next buttons. It goes back by itself from a last page that has lost its rows. */
+export function Pager({ cursors, next, rows, isSearch, onChange }: PagerProps) {
   const isLast = typeof next !== 'string';
+  const hadRows = useRef(false);
+  useEffect(() => {
+    if (rows === 0 && isLast && cursors.length > 0 && (hadRows.current || !isSearch)) onChange(cursors.slice(0, -1));
+    hadRows.current = Boolean(rows);
+  }, [rows, isLast, cursors.length]);
   if (cursors.length === 0 && isLast) return null;
   // Use `aria-disabled`, because a `disabled` button would lose the keyboard focus.
   return (
@@ -184,4 +199,21 @@ export function Pager(props: { cursors: readonly string[]; next?: string | null;
       </button>
     </div>
   );
+}
+
+/** Keeps the second click of a double click, or a held Enter, from pressing a button that the first has brought up. */
+export function ignoreRepeatedPresses(): void {
+  let first: { button?: Element | null; label?: string | null } = {};
+  const onClick = (event: MouseEvent): void => {
+    const button = (event.target as Element).closest('button');
+    if (event.detail <= 1) first = { button, label: button?.textContent };
+    else if (button && (button !== first.button || button.textContent !== first.label)) {
+      event.preventDefault();
+      event.stopPropagation();
+    }
+  };
+  addEventListener('click', onClick, { capture: true });
+  addEventListener('keydown', (event) => {
+    if (event.repeat && event.key === 'Enter' && !(event.target instanceof HTMLTextAreaElement)) event.preventDefault();
+  });
 }

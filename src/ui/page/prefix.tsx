@@ -3,7 +3,9 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Size } from '../../client/usage.js';
 import type { Bytes, Owner, Requests } from '../api.js';
-import { request, useAction, useQuery } from './connection.js';
+import { useLeaveQuestion } from './address.js';
+import { database, request, useAction, useQuery } from './connection.js';
+import { pendingQuestion } from './editor.js';
 import { counted, size } from './format.js';
 import { Bar, Notice, Shortened, TableLink, Text, uncheckedWarning } from './parts.js';
 
@@ -127,12 +129,14 @@ interface DeleteProps {
   readonly onClose: () => void;
 }
 
-/** Recounts the keys, then asks for confirmation. Closing the pane stops the deletion after the current batch. */
+/** Recounts the keys, then asks for confirmation. Stop, or closing the pane, ends the deletion after the current batch. */
 export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProps) {
   const [deleted, setDeleted] = useState<number>();
   const { reply, failure } = useUsage(prefix, isShown && deleted === undefined);
   const [owners, setOwners] = useState<readonly Owner[]>([]);
+  const [isFinished, setFinished] = useState(false);
   const action = useAction();
+  useLeaveQuestion('Keys', () => (action.isBusy ? pendingQuestion : undefined));
   const stop = useMemo(() => new AbortController(), []);
   useEffect(() => () => stop.abort(), []);
   const deleteAll = async (): Promise<void> => {
@@ -142,10 +146,11 @@ export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProp
       setDeleted((old) => old! + batch.deleted);
       setOwners((old) => [...new Map([...old, ...batch.owners].map((owner) => [owner.table, owner])).values()]);
       from = batch.next;
+      setFinished(from === null);
     }
   };
   const keys = reply?.isComplete ? reply.keys - reply.lockKeys : undefined;
-  const isAsking = !action.isBusy && (deleted === undefined || action.failure !== undefined);
+  const isAsking = !action.isBusy && !stop.signal.aborted && (deleted === undefined || action.failure !== undefined);
   return (
     <Pane title="Delete by prefix" onClose={onClose}>
       <p class="value">
@@ -153,8 +158,9 @@ export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProp
       </p>
       <p role="status">
         {deleted === undefined
-          ? 'This deletes all keys with this prefix, except those of locks and tables. It cannot be undone.'
-          : `Deleted ${counted(deleted, 'key')}${action.isBusy ? ' so far…' : '.'}`}
+          ? `This deletes all keys with this prefix in database ${database}, except those of locks and tables. ` +
+            'It cannot be undone.'
+          : `Deleted ${counted(deleted, 'key')}${action.isBusy ? ' so far…' : isFinished ? '.' : ', and stopped.'}`}
       </p>
       {owners.map((owner) =>
         owner.isCertain ? (
@@ -167,17 +173,15 @@ export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProp
       )}
       <Notice>{(action.failure ?? failure)?.message}</Notice>
       <div class="buttons">
-        {isAsking && (
-          <button
-            type="button"
-            class="danger primary"
-            disabled={!keys}
-            onClick={() => action.run(deleteAll).then(onDeleted)}
-          >
-            {keys === undefined ? 'Counting…' : `Delete ${action.failure ? 'the rest' : counted(keys, 'key')}`}
-          </button>
-        )}
-        <button type="button" onClick={onClose}>
+        <button
+          type="button"
+          class="danger primary"
+          disabled={!keys || !isAsking}
+          onClick={() => action.run(deleteAll).then(onDeleted)}
+        >
+          {keys === undefined ? 'Counting…' : `Delete ${action.failure ? 'the rest' : counted(keys, 'key')}`}
+        </button>
+        <button type="button" onClick={() => (action.isBusy ? stop.abort() : onClose())}>
           {isAsking ? 'Cancel' : action.isBusy ? 'Stop' : 'Done'}
         </button>
       </div>

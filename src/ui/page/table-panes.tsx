@@ -1,14 +1,16 @@
 /** The panes of the Tables view. A write carries the revision that its form began with, as in `editor.tsx`. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Requests, Value } from '../api.js';
-import { request, useAction, useQuery } from './connection.js';
-import { Form } from './editor.js';
+import { type Failure, request, useAction, useQuery } from './connection.js';
+import { WriteForm } from './editor.js';
 import { count, counted, escapes, indented, invisibleInBlock } from './format.js';
 import { Block, Empty, Figure, Loading, Notice, TableLink, Ttl, verbatim } from './parts.js';
 import { Pane } from './prefix.js';
 
 interface Props {
   readonly table: string;
+  /** The view's prefix, which links keep. */
+  readonly typed: string;
   readonly isShown: boolean;
   /** Opens a record, or closes the pane. */
   readonly open: (id?: string) => void;
@@ -21,7 +23,7 @@ interface Draft {
 }
 
 /** Without an id, the pane adds a record. */
-export function RecordPane({ table, id, isShown, open, onWrite }: Props & { readonly id?: string }) {
+export function RecordPane({ table, typed, id, isShown, open, onWrite }: Props & { readonly id?: string }) {
   const isNew = id === undefined;
   const [draft, setDraft] = useState<Draft | undefined>(isNew ? { verb: 'Save' } : undefined);
   const query = useQuery('value', { key: `${table}#r/${id}` }, { isActive: isShown && !isNew, intervalMs: 2_000 });
@@ -44,7 +46,7 @@ export function RecordPane({ table, id, isShown, open, onWrite }: Props & { read
           <Figure label="Revision">{value.revision}</Figure>
         </dl>
       )}
-      {draft && <RecordForm {...{ table, id, draft, value, onDone, onCancel }} refresh={query.refresh} />}
+      {draft && <RecordForm {...{ table, typed, id, draft, value, onDone, onCancel }} refresh={query.refresh} />}
       {value && !draft && (
         <div class="buttons">
           <button type="button" onClick={() => setDraft({ verb: 'Save', seen: value })}>
@@ -70,8 +72,7 @@ export function RecordPane({ table, id, isShown, open, onWrite }: Props & { read
 const editable = (text: string): string =>
   (indented(text) ?? text).replace(new RegExp(invisibleInBlock, 'gu'), escapes);
 
-interface FormProps {
-  readonly table: string;
+interface FormProps extends Pick<Props, 'table' | 'typed'> {
   readonly id?: string;
   readonly draft: Draft;
   /** The record as the page shows it now. */
@@ -81,19 +82,26 @@ interface FormProps {
   readonly onCancel: () => void;
 }
 
-function RecordForm({ table, id, draft: { verb, seen }, value, refresh, onDone, onCancel }: FormProps) {
-  const { run, failure, isBusy } = useAction();
+function RecordForm({ table, typed, id, draft: { verb, seen }, value, refresh, onDone, onCancel }: FormProps) {
   const [duplicate, setDuplicate] = useState<Requests['writeRecord']['reply']['duplicate']>();
-  const isConflict = failure?.code === 'conflict';
-  const write = async (text?: string): Promise<void> => {
+  const write = async ({ text }: { text?: string }, isOverride: boolean) => {
     setDuplicate(undefined);
-    const revision = (isConflict ? value : seen)?.revision ?? 0;
+    const revision = isOverride ? null : (seen?.revision ?? 0);
     const reply = await request('writeRecord', { table, id, revision, text }).finally(refresh);
-    if (reply.duplicate) setDuplicate(reply.duplicate);
-    else onDone(reply.id);
+    setDuplicate(reply.duplicate);
+    return reply.duplicate ? undefined : reply.id;
   };
+  const explain = (failure?: Failure) =>
+    duplicate ? (
+      <Notice>
+        The record <TableLink table={table} typed={typed} id={duplicate.id} /> has the same{' '}
+        {duplicate.fields.join(' and ')}. Use another value, or change that record.
+      </Notice>
+    ) : (
+      <Notice>{failure?.message}</Notice>
+    );
   return (
-    <Form onSubmit={({ text }) => run(() => write(text))}>
+    <WriteForm view="Tables" canOverride={Boolean(value)} {...{ verb, write, explain, onDone, onCancel }}>
       {verb === 'Delete' ? (
         <p>Delete this record? That cannot be undone.</p>
       ) : (
@@ -111,27 +119,12 @@ function RecordForm({ table, id, draft: { verb, seen }, value, refresh, onDone, 
           </p>
         </>
       )}
-      <Notice>{failure?.message}</Notice>
-      {duplicate && (
-        <Notice>
-          The record <TableLink table={table} id={duplicate.id} /> has the same {duplicate.fields.join(' and ')}. Use
-          another value, or change that record.
-        </Notice>
-      )}
-      <div class="buttons">
-        <button type="submit" class={verb === 'Delete' ? 'primary danger' : 'primary'} aria-disabled={isBusy}>
-          {isConflict ? `${verb} anyway` : verb}
-        </button>
-        <button type="button" onClick={onCancel}>
-          Cancel
-        </button>
-      </div>
-    </Form>
+    </WriteForm>
   );
 }
 
 /** Closing the pane ends the polling, and with it the work. */
-export function VerifyPane({ table, open, onWrite }: Props) {
+export function VerifyPane({ table, typed, open, onWrite }: Props) {
   const [check, setCheck] = useState<Requests['verifyTable']['reply'] & { repair: boolean }>();
   const { run, failure, isBusy } = useAction();
   const stop = useMemo(() => new AbortController(), []);
@@ -163,16 +156,13 @@ export function VerifyPane({ table, open, onWrite }: Props) {
         <Notice>These records duplicate another, or an index cannot hold them. Edit or delete each one.</Notice>
       )}
       {invalid.map((id) => (
-        <TableLink key={id} table={table} id={id} />
+        <TableLink key={id} table={table} typed={typed} id={id} />
       ))}
-      <button
-        type="button"
-        class={needsRepair ? 'primary' : ''}
-        hidden={isBusy}
-        onClick={() => run(() => verify(needsRepair))}
-      >
-        {needsRepair ? 'Repair' : 'Verify again'}
-      </button>
+      {needsRepair && (
+        <button type="button" class="primary" onClick={() => run(() => verify(true))}>
+          Repair
+        </button>
+      )}
     </Pane>
   );
 }

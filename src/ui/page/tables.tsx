@@ -1,7 +1,7 @@
 /** The Tables view: the names of the tables, one table's records in columns, and a pane for a record or a check. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { RecordQuery, Requests, Scalar } from '../api.js';
-import { hashOf, useScoped, type ViewProps } from './address.js';
+import { hashOf, mayLeave, useScoped, type ViewProps } from './address.js';
 import { useQuery } from './connection.js';
 import { counted, fromInput, toInput, tryParseJson } from './format.js';
 import { Empty, Loading, Notice, Pager, PrefixInput, Shortened, Text, verbatim } from './parts.js';
@@ -145,7 +145,11 @@ function useChoice(indexes: Requests['table']['reply']['indexes'], open: (id: st
 
 function Table({ table, isShown, place, go }: ViewProps & { readonly table: string }) {
   const [tool, setTool] = useState<'add' | 'verify'>();
+  const [checks, setChecks] = useState(0);
   const open = (id?: string, newTool?: typeof tool): void => {
+    const staysOpen = id === place.key && (id !== undefined || newTool === tool);
+    if (!staysOpen && !mayLeave('Tables')) return;
+    if (newTool === 'verify') setChecks(checks + 1);
     setTool(newTool);
     go({ ...place, key: id });
   };
@@ -161,7 +165,7 @@ function Table({ table, isShown, place, go }: ViewProps & { readonly table: stri
     info.refresh();
     page.refresh();
   };
-  const pane = { table, isShown, open, onWrite };
+  const pane = { table, typed: place.typed, isShown, open, onWrite };
   return (
     <>
       <section class="card list records" aria-label="Records">
@@ -194,10 +198,10 @@ function Table({ table, isShown, place, go }: ViewProps & { readonly table: stri
           <div class="scroll">{page.reply && <Grid {...page.reply} openId={place.key} open={open} />}</div>
         )}
         {page.reply?.isCut && <p class="muted small">Not all fields are shown. Open a record to see the others.</p>}
-        <Pager cursors={cursors} next={page.reply?.next} onChange={setCursors} />
+        <Pager cursors={cursors} next={page.reply?.next} rows={page.reply?.rows.length} onChange={setCursors} />
       </section>
       {(place.key !== undefined || tool === 'add') && <RecordPane key={place.key} id={place.key} {...pane} />}
-      {place.key === undefined && tool === 'verify' && <VerifyPane {...pane} />}
+      {place.key === undefined && tool === 'verify' && <VerifyPane key={checks} {...pane} />}
     </>
   );
 }
@@ -220,13 +224,18 @@ function Grid({
         </tr>
       </thead>
       <tbody>
-        {rows.map(({ id, cells }) => (
-          <tr key={id} aria-current={id === openId} onClick={() => open(id)}>
+        {rows.map(({ id, isDamaged, cells }, at) => (
+          <tr key={isDamaged ? at : id} aria-current={id === openId} onClick={() => open(id)}>
             <td>
               <button type="button">
                 <Shortened bytes={id} />
               </button>
             </td>
+            {isDamaged && (
+              <td class="bad" colSpan={Math.max(1, columns.length)}>
+                Damaged: open it, or Verify
+              </td>
+            )}
             {cells.map((cell) => (
               <td class={cell?.isJson ? 'json' : undefined}>{cell && <Text bytes={cell.text} />}</td>
             ))}

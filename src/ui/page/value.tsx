@@ -1,6 +1,7 @@
 /** One key: its value as it is now, and the buttons that change it. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Bytes, Element, KeyType, Value } from '../api.js';
+import { mayLeave } from './address.js';
 import { cachedValue } from './cached.js';
 import { type ChangeListeners, type Changes, useQuery } from './connection.js';
 import { columns, type Draft, Editor } from './editor.js';
@@ -49,10 +50,14 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
   useEffect(() => {
     if (!draft) title.current?.focus({ preventScroll: true });
   }, [draft]);
-  const begin = (kind: Draft['kind'], element?: Element) => value && setDraft({ kind, element, seen: value });
-  const onKeyDown = ({ key }: KeyboardEvent) => key === 'Escape' && (draft ? setDraft(undefined) : onClose());
+  const begin: Begin = (kind, element) => {
+    if (!value) return;
+    const ttlMs = value.ttlMs && Math.max(1, time + value.ttlMs - Date.now());
+    setDraft({ kind, element, seen: { ...value, ttlMs } });
+  };
+  const onKeyDown = ({ key }: KeyboardEvent) =>
+    key === 'Escape' && (draft ? mayLeave('Keys') && setDraft(undefined) : onClose());
   const finish = (): void => {
-    refresh();
     onWrite();
     setDraft(undefined);
   };
@@ -83,9 +88,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
           {cached && <Figure label="Cache format">{cached.format}</Figure>}
         </dl>
       )}
-      {draft && (
-        <Editor {...{ name, draft, value }} onConflict={refresh} onDone={finish} onCancel={() => setDraft(undefined)} />
-      )}
+      {draft && <Editor {...{ name, draft, value, refresh }} onDone={finish} onCancel={() => setDraft(undefined)} />}
       {value && canEdit && <Actions value={value} begin={begin} />}
       {value === null && !draft && <Empty title="This key does not exist">It was deleted, or its TTL ended.</Empty>}
       {value?.text !== undefined && draft?.kind !== 'text' && (
@@ -94,14 +97,21 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
         </div>
       )}
       {value?.elements && <Elements value={value} time={time} begin={canEdit ? begin : undefined} />}
-      {!draft && <Pager cursors={cursors} next={value?.next} onChange={setCursors} />}
+      {!draft && (
+        <Pager
+          cursors={cursors}
+          next={value?.next}
+          rows={reply && (value?.elements?.length ?? 0)}
+          onChange={setCursors}
+        />
+      )}
     </section>
   );
 }
 
 type Begin = (kind: Draft['kind'], element?: Element) => void;
 
-function Actions({ value: { type, isCut }, begin }: { readonly value: Value; readonly begin: Begin }) {
+function Actions({ value: { type, isCut, ttlMs }, begin }: { readonly value: Value; readonly begin: Begin }) {
   return (
     <div class="buttons">
       {type === 'string' && !isCut && (
@@ -120,6 +130,11 @@ function Actions({ value: { type, isCut }, begin }: { readonly value: Value; rea
       <button type="button" class="danger" onClick={() => begin('delete')}>
         Delete
       </button>
+      {ttlMs !== null && (
+        <button type="button" onClick={() => begin('persist')}>
+          Remove TTL
+        </button>
+      )}
     </div>
   );
 }
