@@ -507,7 +507,7 @@ it('creates, edits and deletes a key by keyboard alone, with a visible focus', a
   await keyboard.type('two');
   await keyboard.press('Control+Enter');
   await eventually(() => db.get('typed/a')).toBe('two');
-  await shows(region('Key'), /min.*Delete\s+two/s);
+  await shows(region('Key'), /min.*Remove TTL\s+two/s);
   await press(button('Delete'));
   await button('Cancel').waitFor();
   await press(button('Delete'));

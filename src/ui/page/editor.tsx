@@ -81,7 +81,7 @@ export function WriteForm({ view, verb, write, canOverride, explain, onDone, onC
       }}
     >
       {children}
-      {explain(failure)}
+      {explain(isBusy ? undefined : failure)}
       <div class="buttons">
         <button type="submit" class={tone} aria-disabled={isBusy || offersOverride}>
           {verb}
