@@ -12,7 +12,7 @@ import { fromInput, invisibleInBlock, quoted, toInput, unquoted } from './format
 import { Block, Notice, Text, verbatim } from './parts.js';
 
 export interface Draft {
-  readonly kind: 'text' | 'element' | 'remove' | 'lifetime' | 'persist' | 'delete';
+  readonly kind: 'text' | 'element' | 'remove' | 'ttl' | 'persist' | 'delete';
   /** The element to change or remove; absent for a new one. */
   readonly element?: Element;
   readonly seen: Value;
@@ -145,7 +145,7 @@ function ttlOf({ seconds = '' }: Fields): number {
 function editOf({ kind, element }: Draft, fields: Fields): Edit {
   if (kind === 'text') return { action: 'set', text: textOf(fields) };
   if (kind === 'delete') return { action: 'delete' };
-  if (kind === 'lifetime') return { action: 'expire', ttlMs: ttlOf(fields) };
+  if (kind === 'ttl') return { action: 'expire', ttlMs: ttlOf(fields) };
   if (kind === 'persist') return { action: 'expire', ttlMs: null };
   if (!element) return { action: 'add', name: fromInput(fields.name ?? ''), value: textOf(fields) };
   const target = { name: element.name, old: element.value };
@@ -155,7 +155,7 @@ function editOf({ kind, element }: Draft, fields: Fields): Edit {
 function DraftFields({ draft: { kind, element, seen } }: { readonly draft: Draft }) {
   const [nameHeading, valueHeading] = columns[seen.type];
   if (kind === 'text') return <TextField label="Value" bytes={seen.text ?? ''} rows={8} />;
-  if (kind === 'lifetime') return <SecondsField ttlMs={seen.ttlMs} />;
+  if (kind === 'ttl') return <SecondsField ttlMs={seen.ttlMs} />;
   if (kind === 'persist') return <p>Remove the TTL? The key will never expire.</p>;
   if (kind === 'delete') return <p>Delete this key? That cannot be undone.</p>;
   return (
@@ -196,7 +196,7 @@ interface EditorProps {
 const verbs = {
   text: 'Save',
   element: 'Save',
-  lifetime: 'Save',
+  ttl: 'Save',
   persist: 'Remove',
   remove: 'Remove',
   delete: 'Delete',

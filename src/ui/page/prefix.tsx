@@ -129,7 +129,7 @@ interface DeleteProps {
   readonly onClose: () => void;
 }
 
-/** Recounts the keys, then asks for confirmation. Stop, or closing the pane, ends the deletion after the current batch. */
+/** Recounts the keys, then asks for confirmation. Stop or Close ends the deletion after the current batch. */
 export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProps) {
   const [deleted, setDeleted] = useState<number>();
   const { reply, failure } = useUsage(prefix, isShown && deleted === undefined);

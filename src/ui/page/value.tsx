@@ -124,7 +124,7 @@ function Actions({ value: { type, isCut, ttlMs }, begin }: { readonly value: Val
           Add {units[type]}
         </button>
       )}
-      <button type="button" onClick={() => begin('lifetime')}>
+      <button type="button" onClick={() => begin('ttl')}>
         Set TTL
       </button>
       <button type="button" class="danger" onClick={() => begin('delete')}>
