@@ -146,7 +146,7 @@ describe('an override', () => {
     expect(await reply('EXISTS hot2')).toBe('(integer) 0');
   });
 
-  it('does not recreate a key that has expired on its way', async () => {
+  it('does not recreate a key that has expired on its way, and is not offered again', async () => {
     await openKey('expiring', 'SET expiring a EX 600');
     await button('Edit').click();
     await field('Value').fill('mine');
@@ -156,6 +156,12 @@ describe('an override', () => {
     await interfere('write', () => send('PEXPIREAT expiring 1'));
     await button('Save anyway').click();
     await shows(alerts(), 'The key no longer exists');
+    await page.getByRole('term').first().waitFor({ state: 'detached' });
+    const answered = page.waitForResponse('**/api/write');
+    await page.locator('.pane [type=submit]').click();
+    await answered;
+    await shows(alerts(), 'The key no longer exists');
+    expect(await button('Save anyway').count()).toBe(0);
     expect([await db.get('expiring'), await field('Value').inputValue()]).toEqual([undefined, 'mine']);
   });
 
