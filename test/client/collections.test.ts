@@ -204,7 +204,7 @@ describe('command', () => {
         MULTI: 'db.transaction',
         'SUBSCRIBE c': 'db.subscribe',
         'client reply off': 'a Redis client',
-        'BLPOP l 0': 'use db.blpop, db.blmove, db.consume, or LPOP',
+        'BLPOP l 0': 'use db.blpop, db.blmove, db.consume, db.lock, or LPOP',
         'XREAD COUNT 1 block 0 STREAMS s 0': 'without BLOCK',
         NOTHING: 'HELP',
       };
