@@ -27,6 +27,7 @@ const nearMs = 10;
 const returnPauseMs = 5_000;
 const leavePauseMs = 2_000;
 const maxPauseMs = 60_000;
+const leaveSpreadMs = 750;
 /** The time that the home node gets to apply what the distant node had applied. */
 const catchUpMs = 500;
 
@@ -85,11 +86,14 @@ export class Placement {
     const nowMs = this.#platform.now();
     if (this.#pendingStep || nowMs < this.#leaving.untilMs || this.hasLeft(node)) return;
     this.#leaving.begin(nowMs, leavePauseMs);
-    this.#try(this.#members.others(address), (other) => {
-      if (other.writeMs >= node.greetingMs + slowMs) return;
-      this.#members.tryFirst(other.wire.address);
-      this.#leftAtMs.set(formatAddress(address), this.#platform.now());
-    });
+    // All clients of a node get its notice at once, and their writes would make the other nodes look slow.
+    this.#pendingStep = this.#platform.after(this.#platform.random() * leaveSpreadMs, () =>
+      this.#try(this.#members.others(address), (other) => {
+        if (other.writeMs >= node.greetingMs + slowMs) return;
+        this.#members.tryFirst(other.wire.address);
+        this.#leftAtMs.set(formatAddress(address), this.#platform.now());
+      }),
+    );
   }
 
   stop(): void {
