@@ -25,6 +25,7 @@ export type Metrics = Readonly<Record<string, Figure>>;
 interface Sample {
   readonly stats: StoreStats;
   readonly commandStats: CommandStats | undefined;
+  readonly showsCache: (prefix: string) => boolean;
 }
 
 type Read<T> = (node: Replica, sample: Sample) => T | undefined;
@@ -65,8 +66,8 @@ const cacheLabel = (prefix: string): string =>
   prefix === '' ? '*' : `${databaseOf(prefix)}:${Buffer.from(clientKey(prefix), 'latin1')}`;
 
 const perCache = (name: string, field: Exclude<keyof Cache, 'prefix'>, help: string): MetricRow =>
-  labelledMetric(`cache_${name}`, 'cache', help, ({ application }) => {
-    const caches = application.caches.measured().filter((cache) => field in cache);
+  labelledMetric(`cache_${name}`, 'cache', help, ({ application }, { showsCache }) => {
+    const caches = application.caches.measured().filter((cache) => field in cache && showsCache(cache.prefix));
     return Object.fromEntries(caches.map((cache) => [cacheLabel(cache.prefix), cache[field]!]));
   });
 
@@ -272,8 +273,8 @@ export const metricTable: readonly MetricRow[] = [
   ),
 ];
 
-export function readMetrics(node: Replica): Metrics {
-  const sample = { stats: node.store.stats(), commandStats: node.store.commandStats?.() };
+export function readMetrics(node: Replica, showsCache: Sample['showsCache'] = () => true): Metrics {
+  const sample = { stats: node.store.stats(), commandStats: node.store.commandStats?.(), showsCache };
   const figures = metricTable.map(({ name, read }) => [name, read(node, sample)] as const);
   return Object.fromEntries(figures.flatMap(([name, figure]) => (figure === undefined ? [] : [[name, figure]])));
 }

@@ -14,7 +14,7 @@ import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certifica
 import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
 import { BACKUP } from '../../protocol/command-rules.js';
 import { categories } from '../../protocol/needs.js';
-import { commandDenial, mayRun, type Permissions } from '../../protocol/permissions.js';
+import { commandDenial, mayRun, maySeeCache, type Permissions } from '../../protocol/permissions.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import { anonymousIdentity, type Identity, type Users } from '../../replica/users/users.js';
 import { askLeader } from './administer.js';
@@ -77,6 +77,12 @@ async function identify(node: Dependencies, socket: Socket, login: Login | undef
   return isPasswordCorrect ? { user: login.user, isProved: true } : 'user or password are wrong';
 }
 
+function withVisibleCaches(reply: string, users: Users, identity: Identity): string {
+  const { caches } = JSON.parse(reply) as { caches?: { prefix?: string }[] };
+  const isVisible = ({ prefix = '' }) => maySeeCache(users.permissionsOf(identity), atob(prefix));
+  return caches ? JSON.stringify({ caches: caches.filter(isVisible) }) : reply;
+}
+
 /** Answers a request of the cluster exchange that came in on a connection of its own. */
 export async function answerClient(
   node: Dependencies,
@@ -97,7 +103,8 @@ export async function answerClient(
   const isCertified = hasNodeCertificate(socket.encryption, plain);
   const mayBeNode = node.env.network.tls?.isRequired ? isCertified : isPeerRequest(plain);
   const needsNoUser = (): boolean => node.replica.users.isOpen || mayBeNode;
-  if (needsNoUser() && !takesConnection(plain)) {
+  const dependsOnUser = takesConnection(plain) || (plain.request === 'caches' && login !== undefined);
+  if (needsNoUser() && !dependsOnUser) {
     node.answerRequest(line, answer, isCertified);
     return;
   }
@@ -128,6 +135,8 @@ export async function answerClient(
     user,
     remote: socket.remote,
   });
+  if (plain.request === 'caches' && typeof identity !== 'string')
+    return answer(withVisibleCaches(await askLeader(node, plain), node.replica.users, identity));
   if (!takesConnection(plain)) return answer(await askLeader(node, plain));
   if (!release()) return;
   const receiver = { socket, client, refusal: authorize };
