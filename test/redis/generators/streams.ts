@@ -104,12 +104,8 @@ function asInRedis70(reply: string): string {
   return `${reply[0]}${kept.length / (reply[0] === '%' ? 2 : 1)}\r\n${kept.map(asInRedis70).join('')}`;
 }
 
-/** Lowers the lags of Redis 7.0, which include trimmed entries, to those of a node. */
-function withLagsOf(got: string, expected: string): string {
-  const pattern = /(?<=\nlag\r\n:)\d+/g;
-  const lags = got.match(pattern) ?? [];
-  return expected.replace(pattern, (lag) => `${Math.min(Number(lag), Number(lags.shift() ?? lag))}`);
-}
+/** Redis estimates a lag from counters, or does not know it. A node counts the entries. */
+const withoutLags = (reply: string): string => reply.replace(/(?<=\nlag\r\n)(:-?\d+|\$-1|_)/g, ':0');
 
 const withoutConsumerEvents = (events: string): string =>
   events.replace(/ __keyspace\S* xgroup-(create|del)consumer __keyevent\S* [^ "]*/g, '');
@@ -194,7 +190,7 @@ export const streams: Generator = {
   },
   isWatched: ([name]) => !/^x(readgroup|ack|claim|autoclaim|group|setid)$/i.test(name!),
   comparisons: {
-    xinfo: (expected, got) => plain(asInRedis70(withLagsOf(got, expected))) === plain(asInRedis70(got)),
+    xinfo: (expected, got) => plain(asInRedis70(withoutLags(expected))) === plain(asInRedis70(withoutLags(got))),
     xgroup: (expected, got, [, name]) => name === 'createconsumer' && expected === ':1\r\n' && got === ':0\r\n',
     '(events)': (expected, got) => withoutConsumerEvents(expected) === withoutConsumerEvents(got),
     xpending: (expected, got) => withoutIdle(expected) === withoutIdle(got),
