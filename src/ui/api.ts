@@ -4,7 +4,7 @@
  * The page's address is `http://127.0.0.1:PORT/TOKEN/`, so every relative URL carries the token.
  *
  * - `POST api/NAME` takes `Requests[NAME]['request']` as JSON. Status 200 has the `reply`, any other a `Problem`.
- * - `GET api/events` is a stream for `EventSource`. The data of each message is a `ServerEvent` as JSON.
+ * - `api/events` is a WebSocket. The server sends `ServerEvent`s as JSON, and the page `ConsoleInput`s.
  */
 import type { Usage } from '../client/usage.js';
 import type { Shortage } from '../protocol/shortage.js';
@@ -282,12 +282,12 @@ export interface Queue {
   readonly oldestMs: number | null;
 }
 
-/** A consumer group of a stream. An age is null if there is no such entry, or its id is no date. */
+/** A consumer group, or a stream without any. An age is null if there is no such entry, or its id is no date. */
 export interface StreamGroup {
   readonly key: Bytes;
-  readonly name: Bytes;
-  /** The entries that were never delivered. Null if deletions among them have made their number unknown. */
-  readonly waiting: number | null;
+  readonly name: Bytes | null;
+  /** The entries that were never delivered. */
+  readonly waiting: number;
   /** The entries that were delivered, but not acknowledged, except for `retries`. */
   readonly pending: number;
   /** The entries that wait for another delivery, and that no worker holds. */
@@ -415,6 +415,44 @@ export interface Clients {
 
 // ── The console ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
+/** What the user has entered at once. The other fields count only in a socket's first input, which starts its console. */
+export interface ConsoleInput {
+  readonly text: string;
+  readonly database: number;
+  /** Whether the console of the last socket may have had a transaction, whose remaining commands must not run. */
+  readonly mayHaveTransaction?: boolean;
+}
+
+/** A command and its outcome. Events with the same id add fields. */
+export interface ConsoleEntry {
+  readonly id: number;
+  readonly line?: string;
+  /** Whether `line` hides a password. */
+  readonly isSecret?: boolean;
+  /** The node's line, or the shell's own. */
+  readonly reply?: string;
+  readonly isError?: boolean;
+  readonly inTransaction?: boolean;
+  readonly tables?: readonly ReplyTable[] | undefined;
+  readonly advice?: string;
+}
+
+export interface ConsoleState {
+  readonly transaction: 'none' | 'open' | 'failed';
+  readonly database: number;
+  /** Whether the next input answers the question to bypass a table. */
+  readonly isAsking: boolean;
+  /** The number of inputs that have arrived, and whether a command of theirs has no reply yet. */
+  readonly inputs: number;
+  readonly isBusy: boolean;
+}
+
+export interface ConsoleEvent {
+  readonly type: 'console';
+  readonly state: ConsoleState;
+  readonly entry?: ConsoleEntry;
+}
+
 /** A reply formatted as a table by the CLI. Invisible characters in its texts are escaped. */
 export interface ReplyTable {
   readonly caption?: string;
@@ -433,7 +471,7 @@ export interface ReplyTable {
 export type NodeAction = 'kill' | 'freeze' | 'continue' | 'restart';
 type Done = Record<string, never>;
 
-/** The API's requests and replies. Any request may set `database` (default 0); `console` uses it only to connect. */
+/** The API's requests and replies. Any request may set `database` (default 0). */
 export interface Requests {
   /** A page of up to 50 keys. `from` is the `next` of the page before. A search may return an empty page. */
   keys: {
@@ -522,19 +560,6 @@ export interface Requests {
   };
   /** Lists BullMQ queues. Each poll searches more keys, as for `locks`. */
   queues: { request: { prefix: Bytes }; reply: { queues: readonly Queue[]; isComplete: boolean; isCut: boolean } };
-  /** One line as typed in the CLI, on the tab's own connection. `reply` is the node's line, which may be an `ERR`. */
-  console: {
-    request: { tab: string; line: string; database?: number; consent?: boolean };
-    reply: {
-      reply: string;
-      tables?: readonly ReplyTable[];
-      advice?: string;
-      /** The line would bypass a table, as `reply` explains. Repeat the request with the user's `consent`. */
-      needsConsent?: true;
-      inTransaction: boolean;
-      database?: number;
-    };
-  };
   /** Controls a node; available only with `up --ui`. A killed node stays down until `restart`. */
   node: { request: { id: number; action: NodeAction }; reply: Done };
   demo: { request: { run: boolean }; reply: Done };
@@ -550,6 +575,7 @@ export type ServerEvent =
       readonly elections: readonly Election[];
       readonly demo: Demo | null;
     }
+  | ConsoleEvent
   | { readonly type: 'cluster'; readonly cluster: Cluster }
   /** A new metrics sample. `problem` says why it is empty, if it is. */
   | { readonly type: 'sample'; readonly sample: Sample; readonly problem?: string }

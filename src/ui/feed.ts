@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../client/address.js';
 import { isLockKey } from '../client/coordination/keys.js';
 import type { Bytes, Change, ServerEvent } from './api.js';
+import { deniedPauseMs } from './key-search.js';
 import { type ChangePage, Link } from './link.js';
 import { hasReplyCode, messageOf } from './problem.js';
 
@@ -28,6 +29,7 @@ export class Feed {
   /** A dedicated connection, because any other command would end the long poll. */
   #link: Link | undefined;
   #revision: number | undefined;
+  #retryMs = retryMs;
   #isClosed = false;
 
   constructor(prefix: Bytes, chooseLink: () => Link, emit: (event: ServerEvent) => void) {
@@ -46,7 +48,7 @@ export class Feed {
   async #run(): Promise<void> {
     while (!this.#isClosed) {
       await this.#step().catch((error: unknown) => this.#fail(error));
-      await sleep(this.#revision === undefined ? retryMs : pauseMs, undefined, { ref: false });
+      await sleep(this.#revision === undefined ? this.#retryMs : pauseMs, undefined, { ref: false });
     }
   }
 
@@ -96,6 +98,7 @@ export class Feed {
 
   #fail(error: unknown): void {
     this.#revision = undefined;
+    this.#retryMs = hasReplyCode(error, 'denied') ? deniedPauseMs : retryMs;
     // Do not report compacted history or a change of node: the next step recovers from both.
     const hasSwitchedNode = this.#link && this.#chosenAddress() && this.#chosenAddress() !== this.#link.address;
     if (!hasReplyCode(error, 'compacted') && !hasSwitchedNode) this.#send([], false, messageOf(error));

@@ -8,8 +8,9 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import type { WebSocket } from 'ws';
 import type { Problem } from './api.js';
 import { messageOf, sentence, UiError } from './problem.js';
 
@@ -48,8 +49,7 @@ const statuses: Readonly<Record<Problem['code'], number>> = {
 };
 
 export interface Routes {
-  /** Serves server-sent events on a response whose headers are already set. */
-  events(stream: ServerResponse): void;
+  events(socket: WebSocket): void;
   request(name: string, body: unknown): Promise<object>;
 }
 
@@ -66,7 +66,7 @@ export async function listen(port: number, routes: Routes): Promise<HttpServer> 
   const token = randomBytes(24).toString('base64url');
   const server = createServer((request, response) => {
     for (const [name, value] of headers) response.setHeader(name, value);
-    const [, givenToken = '', ...rest] = request.url!.split('?')[0]!.split('/');
+    const [givenToken = '', ...rest] = segmentsOf(request);
     const refusal = refusalOf(request, givenToken, token);
     const path = rest.join('/');
     const file = files.get(path);
@@ -75,6 +75,8 @@ export async function listen(port: number, routes: Routes): Promise<HttpServer> 
     else if (request.method === 'GET' && file) send(response, 200, file.type, file.bytes);
     else void serveApi(request, response, path, routes).catch((error: unknown) => sendProblem(response, error));
   });
+  const sockets = await acceptSockets(server, token);
+  sockets.on('connection', (socket) => routes.events(socket.on('error', () => socket.terminate())));
   server.maxConnections = maxConnections;
   await once(server.listen(port, host), 'listening').catch((error: NodeJS.ErrnoException) => {
     const reason = error.code === 'EADDRINUSE' ? 'it is in use' : error.message;
@@ -82,8 +84,30 @@ export async function listen(port: number, routes: Routes): Promise<HttpServer> 
   });
   return {
     url: `http://${host}:${(server.address() as AddressInfo).port}/${token}/`,
-    close: () => server.close().closeAllConnections(),
+    close() {
+      for (const socket of sockets.clients) socket.terminate();
+      server.close().closeAllConnections();
+    },
   };
+}
+
+const segmentsOf = ({ url }: IncomingMessage): string[] => url!.split('?')[0]!.split('/').slice(1);
+
+/** A browser has only six HTTP connections to a server for all its tabs, but WebSockets do not count among them. */
+async function acceptSockets(server: Server, token: string) {
+  // Otherwise `ws` loads native addons where they are installed.
+  Object.assign(process.env, { WS_NO_BUFFER_UTIL: '1', WS_NO_UTF_8_VALIDATE: '1' });
+  const { WebSocketServer } = await import('ws');
+  const sockets = new WebSocketServer({
+    server,
+    maxPayload: maxBodyBytes,
+    verifyClient: ({ req }, done) => {
+      const [givenToken = '', ...rest] = segmentsOf(req);
+      done(!refusalOf(req, givenToken, token) && rest.join('/') === 'api/events', 403);
+    },
+  });
+  // `ws` repeats the errors of the HTTP server, which `listen` reports.
+  return sockets.on('error', () => {});
 }
 
 function readPage(): Map<string, { type: string; bytes: Buffer }> {
@@ -109,9 +133,7 @@ function refusalOf({ headers, socket }: IncomingMessage, givenToken: string, tok
 }
 
 async function serveApi(request: IncomingMessage, response: ServerResponse, path: string, routes: Routes) {
-  if (request.method === 'GET' && path === 'api/events')
-    routes.events(response.setHeader('content-type', 'text/event-stream'));
-  else if (request.method === 'POST' && path.startsWith('api/')) {
+  if (request.method === 'POST' && path.startsWith('api/')) {
     const reply = await routes.request(path.slice('api/'.length), await readJson(request));
     send(response, 200, 'application/json', JSON.stringify(reply));
   } else send(response, 404, 'text/plain', 'There is no such page.\n');

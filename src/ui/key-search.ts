@@ -10,7 +10,7 @@ export const workPerCommand = 25;
 /** The pause between two passes, per unit of work done. */
 const pauseMsPerWork = 0.5;
 /** Delay before retrying after a permission error. It is long, because the node logs each denial. */
-const deniedPauseMs = 60_000;
+export const deniedPauseMs = 60_000;
 const maxSearches = 16;
 
 /** Searches one page, from `cursor` or else from the start. Without `next`, the pass is complete. */

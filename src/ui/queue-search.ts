@@ -34,5 +34,5 @@ export const searchQueues: SearchPage<{ from: Bytes; limit: number }> = async (l
 /** The `meta` field that identifies a queue. BullMQ writes it when the queue is opened or gets its first job. */
 export const markField = 'opts.maxLenEvents';
 
-const isQueue = async (link: Link, base: Bytes): Promise<boolean> =>
+export const isQueue = async (link: Link, base: Bytes): Promise<boolean> =>
   (await link.read('TYPE', `${base}meta`)) === 'hash' && (await link.read('HEXISTS', `${base}meta`, markField)) === 1;

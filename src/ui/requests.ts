@@ -65,12 +65,6 @@ export const recordEdit = (from: Fields): RecordEdit => ({
   revision: from.revision === null ? null : integer(from, 'revision', 0),
 });
 
-export function line(from: Fields): string {
-  const text = bytes(from, 'line');
-  if (text.includes('\n') || !text.isWellFormed()) throw invalidField('line', 'one line of text');
-  return text;
-}
-
 export function edit(request: Fields): Edit {
   const from = fields(request.edit, 'edit');
   const action = oneOf(from, 'action', ['set', 'expire', 'delete', 'add', 'put', 'remove']);

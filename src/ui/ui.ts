@@ -7,7 +7,7 @@
  * Invariants: no failure of the cluster ends the server. Each failure becomes an error message in a reply or an event,
  * and the next request or tick tries again. Histories, tabs and unread events are bounded.
  */
-import type { ServerResponse } from 'node:http';
+import type { WebSocket } from 'ws';
 import type { Address } from '../client/address.js';
 import { ActivityReader } from './activity.js';
 import type { Bytes, NodeAction, ProcessState, Requests, ServerEvent } from './api.js';
@@ -25,7 +25,7 @@ import * as check from './requests.js';
 import { readScheduledJobs } from './schedules.js';
 import { readSource } from './scripts.js';
 import { Streams } from './streams.js';
-import { type Shell, Tab } from './tab.js';
+import { type OpenConsole, Tab } from './tab.js';
 import { ownerOf } from './table-keys.js';
 import { Tables } from './tables.js';
 
@@ -44,7 +44,7 @@ export interface UiOptions {
   readonly addresses: readonly Address[];
   /** The port to listen on; 0 picks a free one. */
   readonly port: number;
-  readonly shell: Shell;
+  readonly openConsole: OpenConsole;
   /** If given, the page can control these nodes and start the demo load. */
   readonly nodes?: LocalNodes;
 }
@@ -139,10 +139,6 @@ class Api implements Routes {
     locks: (request) => this.#locks.list(this.#link(request), check.bytes(request, 'prefix')),
     streams: (request) => this.#streams.list(this.#link(request), check.bytes(request, 'prefix')),
     queues: (request) => this.#queues.list(this.#link(request), check.bytes(request, 'prefix')),
-    console: (request) => {
-      const consent = request.consent === undefined ? undefined : check.oneOf(request, 'consent', [true, false]);
-      return this.#tabOf(request).run(check.line(request), check.database(request), consent);
-    },
     node: async (request) => {
       const action = check.oneOf(request, 'action', ['kill', 'freeze', 'continue', 'restart']);
       const id = check.integer(request, 'id', 1);
@@ -185,11 +181,14 @@ class Api implements Routes {
     this.#monitor.close();
   }
 
-  events(stream: ServerResponse): void {
-    if (this.#tabs.size === maxTabs) throw new UiError('refused', `The page is open ${maxTabs} times. Close one.`);
-    const tab = new Tab(stream, this.#options.shell);
+  events(socket: WebSocket): void {
+    if (this.#tabs.size === maxTabs) {
+      socket.close(1013, `The page is open ${maxTabs} times. Close one.`);
+      return;
+    }
+    const tab = new Tab(socket, this.#options.openConsole);
     this.#tabs.set(tab.id, tab);
-    stream.once('close', () => {
+    socket.once('close', () => {
       this.#tabs.delete(tab.id);
       tab.close();
     });

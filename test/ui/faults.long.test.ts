@@ -95,7 +95,7 @@ describe('up --ui', () => {
       ['rules', '--data-dir', folder, 'default', 'off'],
     ])
       expect(await runProgram(['user', ...words], { input: 'a long enough password\n' })).toMatchObject({ code: 0 });
-    expect((await served.post('console', { tab: events.tab, line: 'SADD s a' })).reply).toBe('(integer) 1');
+    expect((await events.run('SADD s a')).reply).toBe('(integer) 1');
     const { value } = await until('it reads', 30_000, () => served.post('value', { key: 's' }));
     await served.post('write', { key: 's', revision: value!.revision, edit: { action: 'delete' } });
     expect(await served.post('value', { key: 's' })).toEqual({ value: null });
@@ -126,14 +126,14 @@ describe('ui', () => {
       await node.start();
       await events.cluster(({ problem }) => problem === undefined);
       await events.next('changes', ({ hasGap }) => hasGap, from);
-      await served.post('console', { tab, line: 'ROLLBACK' });
-      expect((await served.post('console', { tab, line: 'SET a 1' })).reply).toBe('OK');
+      await events.run('ROLLBACK');
+      expect((await events.run('SET a 1')).reply).toBe('OK');
       expect((await served.post('keys', { prefix: '' })).rows).toHaveLength(1);
-      await served.post('console', { tab, line: 'BEGIN' });
+      await events.run('BEGIN');
       await node.kill();
     }
     await node.start();
-    expect((await served.post('console', { tab, line: 'SET b 1' })).reply).toMatch(/^ERR aborted/);
+    expect((await events.run('SET b 1')).reply).toMatch(/^ERR aborted/);
   });
 
   it('waits for its only node while that node is unresponsive', async () => {
@@ -163,7 +163,7 @@ describe('ui', () => {
     cleanups.push(() => node.finish(0));
     const { served, events } = await serve(['ui', '--at', `127.0.0.1:${port}`, ...ca], { cwd });
     await events.cluster(({ leader }) => leader === 1);
-    expect((await served.post('console', { tab: events.tab, line: 'SADD s a b' })).reply).toBe('(integer) 2');
+    expect((await events.run('SADD s a b')).reply).toBe('(integer) 2');
     const { revision } = (await served.post('value', { key: 's' })).value!;
     await served.post('write', { key: 's', revision, edit: { action: 'remove', name: 'a' } });
     expect((await served.post('keys', { prefix: '' })).rows).toMatchObject([{ key: 's', size: 1 }]);

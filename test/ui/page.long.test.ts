@@ -1,8 +1,9 @@
 /** The page in Chromium, on one cluster of `up --ui`. Tests find elements as a user does: by role, label and text. */
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createConnection } from 'node:net';
 import { hostname } from 'node:os';
+import { type Duplex, pipeline } from 'node:stream';
 import type { Locator } from 'playwright-core';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { parseAddress } from '../../src/client/address.js';
@@ -603,8 +604,8 @@ describe('the page explains the problem in a sentence', () => {
     await db.set('lost/after', '1');
     await button('lost/after').waitFor();
     await go('Console');
-    await shows(region('Console'), 'the transaction has ended');
-    await run('COMMIT', 'ERR no-transaction');
+    await shows(region('Console'), 'was interrupted');
+    await run('COMMIT', 'ERR aborted');
   });
 
   it('while no node runs, and the page recovers', async () => {
@@ -634,11 +635,25 @@ async function startRelay(target: URL) {
     incoming.pipe(sent.on('error', () => outgoing.destroy()));
     outgoing.on('close', () => sent.destroy());
   });
+  const upgraded = new Set<Duplex>();
+  server.on('upgrade', (incoming, socket: Duplex) => {
+    if (isCut) return void socket.destroy();
+    const headers = Object.entries({ ...incoming.headers, host: target.host, origin: target.origin });
+    const upstream = createConnection(Number(target.port), target.hostname);
+    upstream.write(`GET ${incoming.url} HTTP/1.1\r\n${headers.map((pair) => `${pair.join(': ')}\r\n`).join('')}\r\n`);
+    upgraded.add(socket);
+    pipeline(socket, upstream, socket, () => {});
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => server.close().closeAllConnections());
+  onTestFinished(() => {
+    setCut(true);
+    server.close();
+  });
   const setCut = (cut: boolean): void => {
     isCut = cut;
-    if (cut) server.closeAllConnections();
+    if (!cut) return;
+    server.closeAllConnections();
+    for (const socket of upgraded) socket.destroy();
   };
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}${target.pathname}`, setCut };
 }

@@ -20,7 +20,7 @@ describe('Queues', () => {
     await go('Queues');
     await shows(
       region('Queues'),
-      /retry\s+outbox <img>\s+3 h\s+2\s+5 h\s+1\s+0\s+outbox idle\s+–\s+0\s+–\s+0\s+0\s*$/i,
+      /retry\s+outbox <img>\s+3 h\s+2\s+5 h\s+1\s+0\s+outbox idle\s+–\s+0\s+–\s+0\s+0\s+plain no group yet/i,
     );
     await send('XTRIM outbox MAXLEN 1');
     await shows(region('Queues'), /outbox <img>\s+2 h\s+1\s/);

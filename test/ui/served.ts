@@ -1,6 +1,5 @@
 /** A program that serves the web page, and a client of its API. */
-import { get } from 'node:http';
-import { createInterface } from 'node:readline';
+import { WebSocket } from 'ws';
 import type { Cluster, Problem, Requests, ServerEvent } from '../../src/ui/api.js';
 import { Program, type SpawnOptions, until } from '../support/cluster.js';
 
@@ -12,14 +11,23 @@ export const slowElections = { env: { DISTRIBUTED_ELECTION: '2500-3000' } };
 /** The stream of events of one tab. */
 export class Events {
   readonly all: ServerEvent[] = [];
-  readonly close: () => void;
+  readonly #socket: WebSocket;
 
   constructor(url: string) {
-    const request = get(`${url}api/events`, (response) => {
-      const lines = createInterface({ input: response }).on('error', () => {});
-      lines.on('line', (line) => line.startsWith('data: ') && this.all.push(JSON.parse(line.slice(6))));
-    }).on('error', () => {});
-    this.close = () => request.destroy();
+    this.#socket = new WebSocket(`${url.replace('http', 'ws')}api/events`).on('error', () => {});
+    this.#socket.on('message', (data) => this.all.push(JSON.parse(String(data))));
+  }
+
+  close(): void {
+    this.#socket.terminate();
+  }
+
+  /** Types a command into the tab's console, and resolves with its outcome and the state after it. */
+  async run(text: string) {
+    const replied = this.next('console', ({ entry }) => entry?.reply !== undefined);
+    this.#socket.send(JSON.stringify({ text, database: 0 }));
+    const { entry, state } = await replied;
+    return { reply: entry!.reply!, advice: entry!.advice, transaction: state.transaction };
   }
 
   of<Type extends ServerEvent['type']>(type: Type): EventOf<Type>[] {

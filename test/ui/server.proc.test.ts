@@ -1,7 +1,9 @@
 /** `distributed ui` on a cluster of one node: its defences, and each request of the page. */
 
+import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
 import { Client, connect } from '../../src/client/client.js';
 import type { Edit, Element } from '../../src/ui/api.js';
 import { Locks } from '../../src/ui/locks.js';
@@ -52,7 +54,6 @@ describe('the server', () => {
   it.each([
     ['GET', ''],
     ['GET', 'page.js'],
-    ['GET', 'api/events'],
     ['POST', 'api/keys'],
   ])('answers %s /%s only with the token, its own Host and its own Origin', async (method, path) => {
     const { origin, port } = new URL(served.url);
@@ -67,6 +68,22 @@ describe('the server', () => {
       statusOf(url, method, { origin: 'null' }),
     ];
     expect(await Promise.all(refused)).toEqual([403, 403, 403, 403, 403]);
+  });
+
+  it('opens a socket for events only with the token, its own Host and its own Origin', async () => {
+    const { origin, port } = new URL(served.url);
+    const opens = (url: string, headers: Record<string, string> = { origin }) => {
+      const socket = new WebSocket(`${url.replace('http', 'ws')}api/events`, { headers });
+      return once(socket, 'open').then(() => socket.terminate() ?? true, String);
+    };
+    expect(await opens(served.url)).toBe(true);
+    const refused = [
+      opens(`${origin}/`),
+      opens(`${served.url.slice(0, -2)}/`),
+      opens(served.url, { host: `other.example:${port}` }),
+      opens(served.url, { origin: 'null' }),
+    ];
+    expect(await Promise.all(refused)).toEqual(refused.map(() => expect.stringContaining('403')));
   });
 
   it('listens on loopback, and sets a strict Content-Security-Policy', async () => {
@@ -87,7 +104,7 @@ describe('the server', () => {
     ['write', '{"key":"a","revision":-1}', "'revision' should be a whole number from 0 on."],
     ['write', '{"key":"a","revision":0,"edit":{"action":"drop"}}', "'action' should be one of set,"],
     ['demo', '{"run":true}', 'Only the page of `distributed up --ui`'],
-    ['console', '{"tab":"gone","line":"PING"}', 'The page has lost its connection.'],
+    ['watch', '{"tab":"gone"}', 'The page has lost its connection.'],
   ])('refuses %s %s with a readable error', async (name, body, text) => {
     const response = await fetch(`${served.url}api/${name}`, { method: 'POST', body });
     expect(response.ok).toBe(false);
@@ -268,15 +285,15 @@ describe('locks', () => {
 
 describe('the console', () => {
   it("accepts the CLI's quoting, and gives the CLI's advice", async () => {
-    const run = (line: string) => served.post('console', { tab: events.tab, line });
+    const run = (line: string) => events.run(line);
     await run(`MSET typed/a 'b' typed/c {"d": 1}`);
-    await expect(run("SET typed/a 'open")).rejects.toMatchObject({ error: expect.stringContaining('not closed') });
+    expect((await run("SET typed/a 'open")).reply).toContain('not closed');
     expect(JSON.parse((await run('MGET typed/a typed/c')).reply)).toEqual(['b', '{"d": 1}']);
     expect((await run('KEYS typed/*')).advice).toMatch(/use KEYS typed\/$/);
   });
 
   it('refuses what the prompt refuses, and shows invisible characters in an error', async () => {
-    const run = async (line: string) => (await served.post('console', { tab: events.tab, line })).reply;
+    const run = async (line: string) => (await events.run(line)).reply;
     await run('SET kept 1');
     expect(await run('DEL tmp # but not kept')).toMatch(/^ERR syntax a comment needs a line of its own/);
     expect(await run('SET kept caf\ufffd')).toMatch(/^ERR syntax .* not UTF-8/);
@@ -286,15 +303,13 @@ describe('the console', () => {
 
   it('each browser tab has its own transaction, which ends when the tab closes', async () => {
     const other = await served.open();
-    const run = ({ tab }: Events, line: string) => served.post('console', { tab, line });
+    const run = (tab: Events, line: string) => tab.run(line);
     await run(other, 'BEGIN');
-    expect(await run(other, 'SET mine 1')).toEqual({ reply: 'OK', inTransaction: true });
-    expect(await run(events, 'GET mine')).toEqual({ reply: '(nil)', inTransaction: false });
-    expect(await run(other, 'COMMIT')).toEqual({ reply: 'OK', inTransaction: false });
+    expect(await run(other, 'SET mine 1')).toEqual({ reply: 'OK', transaction: 'open' });
+    expect(await run(events, 'GET mine')).toEqual({ reply: '(nil)', transaction: 'none' });
+    expect(await run(other, 'COMMIT')).toEqual({ reply: 'OK', transaction: 'none' });
     expect((await run(events, 'QUIT')).reply).toBe('OK');
     expect((await run(events, 'GET mine')).reply).toBe('"1"');
-    expect((await run(events, '')).reply).toMatch(/^ERR syntax/);
-    await expect(run(events, 'PING\nPING')).rejects.toMatchObject({ code: 'invalid' });
     await run(other, 'BEGIN');
     other.close();
     await until('it is rolled back', 20_000, async () => (await client.line('STATUS')).includes('"transactions":0'));

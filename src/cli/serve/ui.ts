@@ -6,12 +6,8 @@ import { announce, CliError } from '../../terminal/report.js';
 import { onOrphaned, onSignals } from '../../terminal/signals.js';
 import type { HttpServer } from '../../ui/http.js';
 import { type LocalNodes, startUi } from '../../ui/ui.js';
-import { adviceFor } from '../shell/advice.js';
-import { declinedReply, findBypass } from '../shell/bypass.js';
-import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
-import { typedRefusal } from '../shell/refusals.js';
-import { replyTables } from '../shell/reply.js';
-import { InputConverter } from '../shell/typed.js';
+import type { ClusterClientOptions } from '../shell/cluster-client.js';
+import { Console } from './console.js';
 
 /** Builds the web page on first use in a git checkout. The published package ships it prebuilt. */
 export function buildPage(): void {
@@ -22,21 +18,12 @@ export function buildPage(): void {
 
 /** Serves the page and prints its address. The page's consoles also connect with the `client` options. */
 export async function servePage(client: ClusterClientOptions, port: number, nodes?: LocalNodes): Promise<HttpServer> {
-  const ignore = () => {};
   const server = await startUi({
     addresses: client.addresses,
     port,
     nodes,
-    shell: {
-      open: (database, handlers) =>
-        new ClusterClient({ ...client, database }, { ...handlers, note: ignore, drain: ignore, unreachable: ignore }),
-      convert: (typed) => new InputConverter().add(typed),
-      typedRefusal,
-      replyTables,
-      adviceFor,
-      findBypass,
-      declinedReply,
-    },
+    openConsole: ({ database, mayHaveTransaction = false }, emit) =>
+      new Console({ ...client, database }, mayHaveTransaction, emit),
   });
   announce(`web page at ${server.url}${client.database ? `?db=${client.database}` : ''}`);
   return server;

@@ -163,6 +163,8 @@ export class ClusterClient {
   full = false;
   /** Whether a transaction is open after the last delivered reply. */
   inTransaction = false;
+  /** The time after which the connected node rolls back an idle transaction. */
+  transactionIdleMs = Number.POSITIVE_INFINITY;
   /** The first line of the open transaction that got an error. */
   #failedLine: Buffer | undefined;
   /** The last AUTH that the node has accepted on the present connection. */
@@ -313,6 +315,13 @@ export class ClusterClient {
     this.#resolveSent(connectionText);
     this.#failPending(`ERR interrupted ${connectionText}; nothing was done`);
     this.#reconnect(undefined);
+  }
+
+  /** Drops the idle connection, and treats the next lines as those of a transaction that was lost with it. */
+  abandonTransaction(lossText: string): void {
+    this.#disconnect();
+    this.inTransaction = false;
+    this.#abortReply = abortedText(lossText);
   }
 
   close(): void {
@@ -611,7 +620,8 @@ export class ClusterClient {
 
   // ── Losing a connection, and finding another ───────────────────────────────────────────────────────────────────────
 
-  #connected({ wire, stale, requestTimeoutMs }: FoundNode): void {
+  #connected({ wire, stale, requestTimeoutMs, transactionIdleMs }: FoundNode): void {
+    this.transactionIdleMs = transactionIdleMs;
     this.#link.resetBackoff();
     this.authLine = undefined;
     this.#sequencer.connected(stale && this.#hasReplied);

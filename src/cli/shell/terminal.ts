@@ -5,9 +5,8 @@
  *   It names a failed transaction, and without colours also an open one.
  * - Ctrl-D leaves when all commands have their replies. Whatever is dropped on the way out is reported.
  * - Ctrl-C drops the line, stops waiting for a reply, or ends a subscription or MONITOR (streams.ts).
- * - After a line that is no command, or a refused SELECT, input that came ahead of the error stops until Ctrl-C drops
- *   it. Only that key tells where a paste ends, because not every terminal marks it.
- * - A write to a table's key needs consent (bypass.ts). A line that came before the question never answers it.
+ * - Input that an error has stopped (runner.ts) stays until Ctrl-C drops it. Only that key tells where a paste ends,
+ *   because not every terminal marks it.
  * - Ctrl-Z suspends the whole job, including npx and its shell. The shell's `fg` continues it.
  *
  * If a value is still open at the end of a line, the command continues in the next line (typed.ts), and the prompt
@@ -23,7 +22,6 @@ import { minViewWidth, type View, wrap } from '../display/layout.js';
 import { type Style, terminalPaint } from '../display/style.js';
 import { quoted, quoteIfAmbiguous } from '../display/words.js';
 import { adviceFor, rollbackAdvice } from './advice.js';
-import { declinedReply, findBypass } from './bypass.js';
 import { ClusterClient, type ClusterClientHandlers, type ClusterClientOptions } from './cluster-client.js';
 import { type Completions, complete, hint } from './completion.js';
 import { type EditorHandlers, LineEditor } from './editor.js';
@@ -31,8 +29,9 @@ import { commandHelp, localHelp } from './help.js';
 import { History } from './history.js';
 import { completeKey } from './keys.js';
 import { resolveAlias } from './multi.js';
-import { isGarbled, mustSucceed, typedRefusal } from './refusals.js';
+import { isGarbled } from './refusals.js';
 import { replyLines } from './reply.js';
+import { Runner } from './runner.js';
 import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } from './streams.js';
 import { excerptOf, intendedKindOf } from './transaction.js';
 import { curlyQuoteWarning, InputConverter, isBlankOrComment, nameOf } from './typed.js';
@@ -52,11 +51,6 @@ interface TerminalOptions extends ClusterClientOptions {
 }
 
 const outOfMemory = 'ERR out-of-memory ';
-/** Words that users know from other programs, and the commands that they stand for. */
-const commandAliases: ReadonlyMap<string, string> = new Map([
-  ['?', 'HELP'],
-  ['exit', 'QUIT'],
-]);
 const clearScreen = '\x1b[H\x1b[2J';
 /** After a blocking command has waited this long, the CLI prints that Ctrl-C ends the wait. */
 const blockedNoteMs = 500;
@@ -70,17 +64,20 @@ export class Terminal {
   readonly #client: ClusterClient;
   readonly #history: History;
   readonly #paint = terminalPaint();
-  readonly #queue: string[] = [];
+  readonly #runner: Runner = new Runner({
+    client: () => this.#client,
+    runLocally: (command) => this.#runLocalCommand(command),
+    takeOver: (line) => this.#takeOver(line),
+    warn: (text, isQuestion) => {
+      if (isQuestion) clearTimeout(this.#blockedNoteTimer);
+      this.note(text);
+    },
+    isLeaving: () => this.#isLeaving,
+    released: () => void (this.#isLeaving && this.#endWait()),
+  });
   /** The command that the user is typing. */
   #converter = new InputConverter();
-  /** Whether an error in reply to the present command stops the input after it, and whether that is stopped. */
-  #mustSucceed = false;
-  #isStopped = false;
   #editor: LineEditor | undefined;
-  /** The command that waits for its reply. */
-  #command: string | undefined;
-  /** Set while that command is not sent yet, because it may bypass a table. */
-  #held: { readonly line: Buffer; isAsking: boolean } | undefined;
   #blockedNoteTimer: NodeJS.Timeout | undefined;
   /** Aborts the running subscription or MONITOR, if there is one. */
   #stream: AbortController | undefined;
@@ -117,7 +114,7 @@ export class Terminal {
       hangUp: () => this.close(),
       complete: (text) => this.#complete(text),
       hints: (line) =>
-        this.#held ? ['', []] : [this.#converter.open === undefined ? hint(line) : '', this.#state.margin],
+        this.#runner.held ? ['', []] : [this.#converter.open === undefined ? hint(line) : '', this.#state.margin],
     });
     process.on('SIGCONT', this.#onContinue);
     this.#prompt();
@@ -130,12 +127,13 @@ export class Terminal {
 
   /** Leaves at once: closes the connection and restores the terminal. */
   close(): void {
-    this.#close(this.#queue.length > 0 || this.#held || this.#unansweredWrite !== undefined ? 1 : 0);
+    this.#close(this.#runner.queue.length > 0 || this.#runner.held || this.#unansweredWrite !== undefined ? 1 : 0);
   }
 
   #close(exitCode: number): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
+    this.#runner.close();
     this.#editor?.endPrompt();
     for (const loss of this.#losses()) this.#printNote(loss);
     clearTimeout(this.#blockedNoteTimer);
@@ -149,8 +147,8 @@ export class Terminal {
 
   /** The command that waits for its reply, if it may take effect although the CLI leaves. */
   get #unansweredWrite(): Buffer | undefined {
-    if (this.#command === undefined || this.#stream || this.#held) return undefined;
-    const line = Buffer.from(this.#command);
+    if (this.#runner.command === undefined || this.#stream || this.#runner.held) return undefined;
+    const line = Buffer.from(this.#runner.command);
     const kind = intendedKindOf(resolveAlias(line)?.line ?? line);
     return kind === 'commit' || (kind === 'write' && !this.#client.lacksCommit) ? line : undefined;
   }
@@ -161,18 +159,18 @@ export class Terminal {
     if (write) yield `this command got no reply, and may still take effect: ${excerptOf(write)}`;
     else if (this.#client.lacksCommit)
       yield 'the transaction had no COMMIT, so it was rolled back; nothing of it was written';
-    if (this.#held) yield `this command was not sent: ${excerptOf(this.#held.line)}`;
-    if (this.#queue.length > 0) yield this.#unsentNote;
+    if (this.#runner.held) yield `this command was not sent: ${excerptOf(this.#runner.held.line)}`;
+    if (this.#runner.queue.length > 0) yield this.#unsentNote;
     if (this.#converter.open) yield `the last command was not sent, because its ${this.#converter.open} is not closed`;
   }
 
   get #hasInput(): boolean {
-    return this.#queue.length > 0 || this.#converter.open !== undefined || this.#editor?.hasInput === true;
+    return this.#runner.queue.length > 0 || this.#converter.open !== undefined || this.#editor?.hasInput === true;
   }
 
   get #unsentNote(): string {
-    const first = excerptOf(Buffer.from(this.#queue[0]!));
-    return `dropped ${countOf(this.#queue.length)} that had not been sent, from: ${first}`;
+    const first = excerptOf(Buffer.from(this.#runner.queue[0]!.text));
+    return `dropped ${countOf(this.#runner.queue.length)} that had not been sent, from: ${first}`;
   }
 
   get #view(): View {
@@ -190,11 +188,11 @@ export class Terminal {
 
   /** Shows the prompt for the current state, unless a reply is pending. */
   #prompt(): void {
-    if (this.#held?.isAsking && !this.#isClosing) this.#editor?.prompt('Bypass the table? [y/N] ');
-    if (this.#command !== undefined || this.#isClosing) return;
+    if (this.#runner.held?.isAsking && !this.#isClosing) this.#editor?.prompt('Bypass the table? [y/N] ');
+    if (this.#runner.command !== undefined || this.#isClosing) return;
     const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
     const { inTransaction, hasFailedTransaction } = this.#client;
-    const state = this.#isStopped ? '(stopped)' : hasFailedTransaction ? '(failed)' : '';
+    const state = this.#runner.isStopped ? '(stopped)' : hasFailedTransaction ? '(failed)' : '';
     const text = `${state}${database}${this.#converter.open ?? ''}>`;
     const painted = this.#paint(this.#state.style, text);
     // The mark stands in for the colour. It leaves the scrollback, so that a transcript is the same either way.
@@ -214,7 +212,7 @@ export class Terminal {
   }
 
   #onLine(line: string): void {
-    if (this.#held?.isAsking && this.#takeAnswer(line)) return;
+    if (this.#runner.held?.isAsking && this.#takeAnswer(line)) return;
     const { history } = this.#editor!;
     const isFirstLine = this.#converter.open === undefined;
     const command = this.#converter.add(line);
@@ -231,64 +229,35 @@ export class Terminal {
     const { curly } = this.#converter;
     this.#converter = new InputConverter();
     if (curly !== undefined) this.#editor!.print([`(${curlyQuoteWarning(curly)})`]);
-    if (!isBlankOrComment(command)) this.#queue.push(command);
+    if (!isBlankOrComment(command)) this.#runner.queue.push({ text: command });
     this.#next();
   }
 
   /** Sends the next command of the queue. If there is none, shows the prompt or leaves. */
   #next(): void {
-    while (this.#command === undefined && !this.#isClosing && !this.#isStopped) {
-      const line = this.#queue.shift();
-      if (line === undefined) break;
-      const command = commandAliases.get(line.trim().toLowerCase()) ?? line;
-      if (this.#runLocalCommand(command)) continue;
-      const bytes = Buffer.from(command);
-      this.#command = command;
-      if (blockMsOf(bytes) > 2 * blockedNoteMs)
-        this.#blockedNoteTimer = setTimeout(() => this.#printNote('waiting; Ctrl-C ends the wait'), blockedNoteMs);
-      const stream = streamCommandIn(bytes);
-      const refusal = typedRefusal(command);
-      this.#mustSucceed = refusal !== undefined || mustSucceed(bytes);
-      // Deferred, so that the reply sees the rest of a paste that arrived with this line.
-      if (refusal !== undefined) queueMicrotask(() => this.#client.refuse(refusal, bytes));
-      else if (stream) void this.#runStream(stream);
-      else void this.#sendOrAsk(command, bytes);
-    }
+    this.#runner.next();
     if (!this.#isLeaving) this.#prompt();
-    else if (this.#command === undefined) this.close();
+    else if (this.#runner.command === undefined) this.close();
     else this.#endWait();
   }
 
-  async #sendOrAsk(command: string, line: Buffer): Promise<void> {
-    const lookup = findBypass(command, this.#client);
-    if (!lookup) return this.#client.send(line);
-    const held = { line, isAsking: false };
-    this.#held = held;
-    const bypass = await lookup;
-    if (this.#held !== held || this.#isClosing) return;
-    if (bypass) this.note(bypass.warning);
-    if (!bypass?.needsConsent || this.#isLeaving) return this.#release(!bypass?.needsConsent);
-    clearTimeout(this.#blockedNoteTimer);
-    held.isAsking = true;
-    this.#prompt();
+  /** Runs a subscription or MONITOR, and returns whether the line is one. */
+  #takeOver(line: Buffer): boolean {
+    if (blockMsOf(line) > 2 * blockedNoteMs)
+      this.#blockedNoteTimer = setTimeout(() => this.#printNote('waiting; Ctrl-C ends the wait'), blockedNoteMs);
+    const stream = streamCommandIn(line);
+    if (stream) void this.#runStream(stream);
+    return Boolean(stream);
   }
 
-  /** Returns false if the line is not an answer, as in a slow paste. It then counts as "no", and as the next input. */
+  /** Returns whether the line has answered the question. Otherwise it is the next input. */
   #takeAnswer(line: string): boolean {
-    const answer = line.trim().toLowerCase();
-    const isAnswer = this.#converter.open === undefined && /^(y|yes|n|no|)$/.test(answer);
-    if (isAnswer && answer !== '') this.#editor!.history.shift();
-    this.#release(isAnswer && answer.startsWith('y'));
-    return isAnswer;
-  }
-
-  /** A declined command gets an error reply, so that its transaction cannot commit without it. */
-  #release(sends: boolean): void {
-    const { line } = this.#held!;
-    this.#held = undefined;
-    if (sends) this.#client.send(line);
-    else this.#client.refuse(declinedReply, line);
-    if (this.#isLeaving) this.#endWait();
+    if (this.#converter.open !== undefined) this.#runner.release(false);
+    else if (this.#runner.takeAnswer(line)) {
+      if (line.trim() !== '') this.#editor!.history.shift();
+      return true;
+    }
+    return false;
   }
 
   async #runStream(command: StreamCommand): Promise<void> {
@@ -311,7 +280,7 @@ export class Terminal {
     const error = await runStream(command, this.#client, streamOutput, this.#stream.signal);
     this.#stream = undefined;
     if (error !== undefined) return this.#client.refuse(error, Buffer.from(command.name));
-    this.#command = undefined;
+    this.#runner.finish();
     this.#next();
   }
 
@@ -328,15 +297,15 @@ export class Terminal {
   }
 
   #onReply(reply: string): void {
-    const command = this.#command ?? '';
+    const command = this.#runner.command ?? '';
     clearTimeout(this.#blockedNoteTimer);
     this.#print(this.#linesOf(command, reply));
     const advice = adviceFor(command, reply);
     if (advice !== undefined) this.#printNote(advice);
     if (this.#client.inTransaction && isErrorReply(reply)) this.#printNote(rollbackAdvice(reply));
-    this.#isStopped = this.#mustSucceed && isErrorReply(reply) && this.#hasInput;
-    if (this.#isStopped) this.#printNote('the input after this line does not run; Ctrl-C drops it');
-    this.#command = undefined;
+    if (this.#runner.stopsAt(reply, this.#hasInput))
+      this.#printNote('the input after this line does not run; Ctrl-C drops it');
+    this.#runner.finish();
     // Deferred, because after the reply to QUIT the terminal closes and must not show another prompt.
     queueMicrotask(() => this.#next());
   }
@@ -373,17 +342,17 @@ export class Terminal {
       return;
     }
     const editor = this.#editor!;
-    const isIdle = this.#command === undefined && !this.#isStopped && !this.#hasInput;
+    const isIdle = this.#runner.command === undefined && !this.#runner.isStopped && !this.#hasInput;
     this.#converter = new InputConverter();
-    this.#isStopped = false;
+    this.#runner.isStopped = false;
     editor.drop('^C');
-    if (this.#queue.length > 0) this.#printNote(this.#unsentNote);
-    this.#queue.length = 0;
+    if (this.#runner.queue.length > 0) this.#printNote(this.#unsentNote);
+    this.#runner.queue.length = 0;
     if (isIdle && this.#options.wholeCluster && this.#client.lacksCommit)
       this.#printNote('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');
     else if (isIdle && this.#options.wholeCluster) this.close();
-    else if (this.#command === undefined) this.#prompt();
-    else if (this.#held) this.#release(false);
+    else if (this.#runner.command === undefined) this.#prompt();
+    else if (this.#runner.held) this.#runner.release(false);
     else if (this.#stream) this.#stream.abort();
     else if (!this.#client.unblock()) this.#client.interrupt();
   }
@@ -411,17 +380,18 @@ export class Terminal {
 
   /** Handles Ctrl-D. It ends a wait that has no end of its own, but lets all other commands finish. */
   #onEnd(): void {
-    if (this.#isLeaving || this.#command === undefined || this.#held?.isAsking) {
+    if (this.#isLeaving || this.#runner.command === undefined || this.#runner.held?.isAsking) {
       this.close();
       return;
     }
     this.#isLeaving = true;
-    if (!this.#endWait()) this.#printNote(`leaving after ${countOf(this.#queue.length + 1)}; Ctrl-D again leaves now`);
+    if (!this.#endWait())
+      this.#printNote(`leaving after ${countOf(this.#runner.queue.length + 1)}; Ctrl-D again leaves now`);
   }
 
   /** Ends a subscription, or the wait of a last blocking command. Returns whether it has done so at once. */
   #endWait(): boolean {
     this.#stream?.abort();
-    return this.#stream !== undefined || (this.#queue.length === 0 && this.#client.unblockWhenSent());
+    return this.#stream !== undefined || (this.#runner.queue.length === 0 && this.#client.unblockWhenSent());
   }
 }

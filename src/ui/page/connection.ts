@@ -1,9 +1,20 @@
 /** The page's connection to its server: requests, queries that repeat until they succeed, and the event stream. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { isDatabase } from '../../protocol/databases.js';
-import type { Cluster, Demo, Election, Problem, Requests, Sample, ServerEvent } from '../api.js';
+import type {
+  Cluster,
+  ConsoleEvent,
+  ConsoleInput,
+  Demo,
+  Election,
+  Problem,
+  Requests,
+  Sample,
+  ServerEvent,
+} from '../api.js';
 
 const retryMs = 1000;
+const deniedRetryMs = 600_000;
 /** Throttles queries, because on a busy prefix every event triggers a refresh. */
 const minQueryIntervalMs = 400;
 export const plotSeconds = 120;
@@ -36,7 +47,7 @@ export async function request<Name extends keyof Requests>(
     response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify({ database, ...body }) });
     reply = await response.json();
   } catch {
-    const outcome = ['write', 'writeRecord', 'deletePrefix', 'console'].includes(name)
+    const outcome = ['write', 'writeRecord', 'deletePrefix'].includes(name)
       ? ' A write may have taken effect all the same.'
       : '';
     throw new Failure({ code: 'unreachable', error: `The server of this page did not answer.${outcome}` });
@@ -103,7 +114,9 @@ export function useQuery<Name extends Query>(
         if (isCurrent) setAnswer({ id, reply, time: Date.now() });
       } catch (error) {
         if (isCurrent) setAnswer((old) => ({ ...(old.id === id ? old : { id, time: 0 }), failure: failureOf(error) }));
-        waits.push(sleep(retryMs));
+        // The node logs each denial, and asking again soon would not change it.
+        if (failureOf(error).code === 'denied') waits.splice(1, 1, sleep(deniedRetryMs));
+        else waits.push(sleep(retryMs));
       }
       await Promise.all([sleep(minQueryIntervalMs), Promise.race(waits)]);
       if (isCurrent) void poll();
@@ -150,7 +163,7 @@ export type Changes = Extract<ServerEvent, { type: 'changes' }>;
 /** Key changes go to listeners rather than into state, so that none is lost when two arrive before a render. */
 export type ChangeListeners = Set<(event: Changes) => void>;
 
-function apply(live: Live, event: Exclude<ServerEvent, Changes>): Live {
+function apply(live: Live, event: Exclude<ServerEvent, Changes | ConsoleEvent>): Live {
   switch (event.type) {
     case 'hello':
       return { ...event, connection: 'open' };
@@ -165,21 +178,33 @@ function apply(live: Live, event: Exclude<ServerEvent, Changes>): Live {
   }
 }
 
-/** Follows the event stream and reopens it after any failure. EventSource itself retries only some failures. */
+let socket: WebSocket | undefined;
+/** Gets the console's events, and `undefined` when its socket has closed. */
+export const consoleListeners = new Set<(event: ConsoleEvent | undefined) => void>();
+
+/** Returns false if the page is not connected. Inputs arrive in order, and none after one that was lost. */
+export function sendInput(input: ConsoleInput): boolean {
+  if (socket?.readyState !== WebSocket.OPEN) return false;
+  socket.send(JSON.stringify(input));
+  return true;
+}
+
+/** Follows the events, and reopens their socket after any failure. */
 export function useLive(): [Live, ChangeListeners] {
   const cluster = { members: [], leader: null };
   const [live, setLive] = useState<Live>({ connection: 'opening', cluster, samples: [], elections: [], demo: null });
   const listeners = useMemo<ChangeListeners>(() => new Set(), []);
   useEffect(() => {
     const open = (): void => {
-      const source = new EventSource('api/events');
-      source.onmessage = ({ data }) => {
+      socket = new WebSocket(new URL('api/events', location.href).href.replace('http', 'ws'));
+      socket.onmessage = ({ data }) => {
         const event = JSON.parse(data) as ServerEvent;
         if (event.type === 'changes') for (const listener of listeners) listener(event);
+        else if (event.type === 'console') for (const listener of consoleListeners) listener(event);
         else setLive((old) => apply(old, event));
       };
-      source.onerror = () => {
-        source.close();
+      socket.onclose = () => {
+        for (const listener of consoleListeners) listener(undefined);
         setLive((old) => ({ ...old, connection: 'lost', tab: undefined }));
         setTimeout(open, retryMs);
       };

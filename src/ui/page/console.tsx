@@ -1,26 +1,12 @@
-/** The Console view: the line protocol on this tab's own connection. The history lives in memory only. */
+/** The Console view. It only sends what is typed, and shows what the shell reports (src/cli/serve/console.ts). */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { ReplyTable } from '../api.js';
-import { database, failureOf, request } from './connection.js';
+import type { ConsoleEntry, ConsoleState, ReplyTable } from '../api.js';
+import { consoleListeners, database, sendInput } from './connection.js';
 import { counted, indented, unquoted } from './format.js';
-import { Block, Disclosure, Empty, Text, verbatim } from './parts.js';
-
-interface Exchange {
-  readonly id: number;
-  /** The command line; absent for a notice from the page itself. */
-  readonly line?: string;
-  readonly inTransaction: boolean;
-  readonly reply?: string;
-  readonly tables?: readonly ReplyTable[];
-  readonly advice?: string;
-  readonly isError?: boolean;
-  readonly needsConsent?: boolean;
-}
+import { Block, Disclosure, Empty, Notice, Text, verbatim } from './parts.js';
 
 interface Props {
-  readonly tab: string | undefined;
   readonly isShown: boolean;
-  readonly inTransaction: boolean;
   readonly onTransaction: (isOpen: boolean) => void;
 }
 
@@ -29,77 +15,71 @@ const initialRowCount = 100;
 /** A cell of up to this many characters stays on one line. */
 const unbrokenLength = 24;
 const examples = ['SET greeting hello', 'GET greeting', 'BEGIN', 'STATUS', 'HELP'];
-/** Matches the start of a command whose arguments may contain passwords. */
-const secretCommandPattern = /^\s*["']?(AUTH|ACL["']?\s+["']?SETUSER)["']?(?=\s)/i;
+const lostReply = 'UNKNOWN disconnected the page lost its connection, so the command may have taken effect';
 
-function useConsole({ tab, inTransaction, onTransaction }: Props) {
-  const [entries, setEntries] = useState<readonly Exchange[]>([]);
-  const nextId = useRef(0);
-  // The database chosen with SELECT is kept across reconnects.
-  const selected = useRef(database);
-  // Lines that are typed ahead run in their order.
-  const queue = useRef(Promise.resolve());
-  // Set while a command waits for the answer to its question.
-  const decide = useRef<(consent: boolean) => void>(null);
-  const add = (entry: Omit<Exchange, 'id'>): number => {
-    const id = nextId.current++;
-    setEntries((old) => [...old.slice(1 - maxEntries), { ...entry, id }]);
-    return id;
+function useConsole(remember: (line: string) => void) {
+  const [, render] = useState({});
+  const { current: view } = useRef({
+    entries: [] as ConsoleEntry[],
+    state: { transaction: 'none', database, isAsking: false, inputs: 0, isBusy: false } as ConsoleState,
+    /** The inputs on this socket, and what is added to the ids of its entries. */
+    sent: 0,
+    firstId: 0,
+    nextId: 0,
+  });
+  const isPending = (): boolean => view.state.isBusy || view.state.inputs < view.sent;
+  const show = (entry: ConsoleEntry): void => {
+    const id = view.firstId + entry.id;
+    if (entry.line !== undefined && !entry.isSecret) remember(entry.line);
+    if (id >= view.nextId) view.entries = [...view.entries.slice(1 - maxEntries), { ...entry, id }];
+    else view.entries = view.entries.map((old) => (old.id === id ? { ...old, ...entry, id } : old));
+    view.nextId = Math.max(view.nextId, id + 1);
+  };
+  /** A line without a reply may have been a BEGIN, so the next console starts in a failed transaction. */
+  const lose = (): void => {
+    const transaction = view.state.transaction !== 'none' || isPending() ? 'failed' : 'none';
+    if (view.state.inputs < view.sent) show({ id: view.nextId - view.firstId });
+    view.entries = view.entries.map((entry) => (entry.reply ? entry : { ...entry, reply: lostReply, isError: true }));
+    view.state = { ...view.state, transaction, isAsking: false, inputs: 0, isBusy: false };
+    view.sent = 0;
+    view.firstId = view.nextId;
   };
   useEffect(() => {
-    if (!inTransaction) return;
-    add({ inTransaction, reply: 'The connection was lost, so the transaction has ended.', isError: true });
-    onTransaction(false);
-  }, [tab]);
-  const ask = async (line: string, consent?: boolean): Promise<Partial<Exchange>> => {
-    if (tab === undefined) return { reply: 'The page is not connected, so nothing was sent.', isError: true };
-    try {
-      const answer = await request('console', { tab, line, consent, database: selected.current });
-      selected.current = answer.database ?? 0;
-      onTransaction(answer.inTransaction);
-      return { ...answer, isError: /^(ERR|UNKNOWN) /.test(answer.reply) };
-    } catch (error) {
-      return { reply: failureOf(error).message, isError: true };
-    }
-  };
-  const send = (line: string): void => {
-    const command = secretCommandPattern.exec(line)?.[0];
-    const id = add({ line: command ? `${command} ••••••` : line, inTransaction });
-    queue.current = queue.current.then(async () => {
-      const show = (outcome: Partial<Exchange>) =>
-        setEntries((old) => old.map((entry) => (entry.id === id ? { ...entry, ...outcome } : entry)));
-      const outcome = await ask(line);
-      show(outcome);
-      if (!outcome.needsConsent) return;
-      const consent = await new Promise<boolean>((resolve) => {
-        decide.current = resolve;
-      });
-      show({ reply: undefined, needsConsent: false, advice: outcome.reply });
-      show(await ask(line, consent));
+    consoleListeners.add((event) => {
+      if (event) view.state = event.state;
+      else lose();
+      if (event?.entry) show(event.entry);
+      render({});
     });
+  }, []);
+  const send = (text: string): boolean => {
+    const { transaction, database } = view.state;
+    const isSent = sendInput({ text, database, mayHaveTransaction: transaction !== 'none' });
+    if (isSent) view.sent++;
+    render({});
+    return isSent;
   };
-  /** Returns whether the line has answered a question. Any other line declines, and is the next command. */
-  const takeAnswer = (line: string): boolean => {
-    if (!decide.current) return false;
-    decide.current(/^y(es)?$/i.test(line));
-    decide.current = null;
-    return /^(y|yes|n|no)$/i.test(line);
+  const clear = (): void => {
+    view.entries = [];
+    render({});
   };
-  return { entries, send, takeAnswer, selected: selected.current, clear: () => setEntries([]) };
+  return { ...view, isPending: isPending(), isAnswering: view.state.inputs < view.sent, send, clear };
 }
 
 /** Command history for the arrow keys. Moving past the newest line restores the unfinished input. */
 function useHistory() {
   const { current: history } = useRef({ lines: [] as string[], back: 0, unfinished: '' });
   const remember = (line: string): void => {
-    if (line !== history.lines.at(-1) && !secretCommandPattern.test(line)) history.lines.push(line);
+    if (line !== history.lines.at(-1)) history.lines.push(line);
     history.back = 0;
   };
   const recall = (event: KeyboardEvent): void => {
     const step = { ArrowUp: 1, ArrowDown: -1 }[event.key];
-    if (!step) return;
+    const input = event.currentTarget as HTMLTextAreaElement;
+    // Within several lines, the arrow keys move the cursor.
+    const beyond = step === 1 ? input.value.slice(0, input.selectionStart) : input.value.slice(input.selectionEnd);
+    if (!step || beyond.includes('\n')) return;
     event.preventDefault();
-    const input = event.currentTarget as HTMLInputElement;
     if (history.back === 0) history.unfinished = input.value;
     history.back = Math.max(0, Math.min(history.lines.length, history.back + step));
     input.value = history.back === 0 ? history.unfinished : history.lines.at(-history.back)!;
@@ -107,11 +87,12 @@ function useHistory() {
   return { remember, recall };
 }
 
-export function ConsoleView(props: Props) {
-  const { isShown, inTransaction } = props;
-  const { entries, send, takeAnswer, selected, clear } = useConsole(props);
+export function ConsoleView({ isShown, onTransaction }: Props) {
   const { remember, recall } = useHistory();
-  const input = useRef<HTMLInputElement>(null);
+  const { entries, state, isPending, isAnswering, send, clear } = useConsole(remember);
+  const [isUnsent, setUnsent] = useState(false);
+  const input = useRef<HTMLTextAreaElement>(null);
+  useEffect(() => onTransaction(state.transaction !== 'none'), [state.transaction]);
   const log = useRef<HTMLDivElement>(null);
   useEffect(() => {
     if (isShown) input.current?.focus();
@@ -120,23 +101,25 @@ export function ConsoleView(props: Props) {
   useLayoutEffect(showNewest, [entries]);
   // Keep the newest line visible when the log is resized, as by a phone's keyboard or the transaction bar.
   useLayoutEffect(() => new ResizeObserver(showNewest).observe(log.current!), []);
-  const run = (line: string): void => {
+  const run = (text: string): boolean => {
     input.current?.focus();
-    if (takeAnswer(line.trim()) || line.trim() === '') return;
-    remember(line);
-    if (line.trim().toLowerCase() === 'clear') clear();
-    else send(line);
+    const isClear = text.trim().toLowerCase() === 'clear';
+    if (isClear) clear();
+    const hasRun = isClear || (text.trim() === '' && !state.isAsking) || send(text);
+    setUnsent(!hasRun);
+    return hasRun;
   };
-  const button = (line: string, label = line) => (
-    <button key={line} type="button" onClick={() => run(line)}>
+  const button = (line: string, label = line, isDisabled = isPending) => (
+    <button key={line} type="button" disabled={isDisabled} onClick={() => run(line)}>
       {label}
     </button>
   );
   const submit = (event: Event): void => {
     event.preventDefault();
-    run(input.current!.value);
-    input.current!.value = '';
+    if (run(input.current!.value)) input.current!.value = '';
   };
+  const onKeyDown = (event: KeyboardEvent): void =>
+    event.key === 'Enter' && !event.shiftKey && !event.isComposing ? submit(event) : recall(event);
   return (
     <section class="card console" aria-label="Console">
       <h1 class="hidden">Console</h1>
@@ -151,34 +134,42 @@ export function ConsoleView(props: Props) {
           <Exchange key={entry.id} entry={entry} />
         ))}
       </div>
-      {entries.some(({ needsConsent }) => needsConsent) && (
+      {state.isAsking && (
         <div class="transaction" role="alert">
           <strong>Bypass the table? [y/N]</strong>
           <div class="buttons">
-            {button('y', 'Yes')}
-            {button('n', 'No')}
+            {button('y', 'Yes', isAnswering)}
+            {button('n', 'No', isAnswering)}
           </div>
         </div>
       )}
-      {inTransaction && (
+      {state.transaction !== 'none' && (
         <div class="transaction" role="status">
-          <span>
-            <strong>A transaction is open.</strong> It takes commands on keys of every type, but no scripts. Its writes
-            wait for COMMIT.
-          </span>
+          {state.transaction === 'open' ? (
+            <span>
+              <strong>A transaction is open.</strong> It takes commands on keys of every type, but no scripts. Its
+              writes wait for COMMIT.
+            </span>
+          ) : (
+            <span>
+              <strong>The transaction has failed or was interrupted.</strong> Roll back to go on.
+            </span>
+          )}
           <div class="buttons">
-            {button('COMMIT', 'Commit')}
+            {state.transaction === 'open' && button('COMMIT', 'Commit')}
             {button('ROLLBACK', 'Roll back')}
           </div>
         </div>
       )}
+      <Notice>{isUnsent && 'The page is not connected, so nothing was sent.'}</Notice>
       <form onSubmit={submit}>
-        <input
+        <textarea
           {...verbatim}
           ref={input}
+          rows={1}
           aria-label="Command"
-          placeholder={selected === database ? 'Type a command' : `Type a command for database ${selected}`}
-          onKeyDown={recall}
+          placeholder={state.database === database ? 'Type a command' : `Type a command for database ${state.database}`}
+          onKeyDown={onKeyDown}
         />
         <button type="submit" class="primary">
           Run
@@ -260,7 +251,11 @@ function Tables({ tables, reply }: { readonly tables: readonly ReplyTable[]; rea
   );
 }
 
-function Exchange({ entry: { line, reply, tables, advice, isError, inTransaction } }: { readonly entry: Exchange }) {
+function Exchange({
+  entry: { line, reply, tables, advice, isError, inTransaction },
+}: {
+  readonly entry: ConsoleEntry;
+}) {
   return (
     <div class={inTransaction ? 'entry in-transaction' : 'entry'}>
       {line !== undefined && (

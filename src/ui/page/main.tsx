@@ -124,12 +124,7 @@ function App() {
           <LocksView {...propsOf('Locks')} />
         </div>
         <div class="view" hidden={view !== 'Console'}>
-          <ConsoleView
-            tab={live.tab}
-            isShown={view === 'Console'}
-            inTransaction={inTransaction}
-            onTransaction={setInTransaction}
-          />
+          <ConsoleView isShown={view === 'Console'} onTransaction={setInTransaction} />
         </div>
       </main>
     </>

@@ -21,7 +21,7 @@ const age = (ms: number | null) => (ms === null ? <span class="muted">–</span>
 
 const groupColumns: readonly (readonly [label: string, (group: StreamGroup) => VNode | string])[] = [
   ['Oldest waiting', ({ oldestWaitingMs }) => age(oldestWaitingMs)],
-  ['Waiting', ({ waiting }) => (waiting === null ? 'some' : count(waiting))],
+  ['Waiting', ({ waiting }) => count(waiting)],
   ['Oldest pending', ({ oldestPendingMs }) => age(oldestPendingMs)],
   ['Pending', ({ pending }) => count(pending)],
   ['Waiting to retry', ({ retries }) => count(retries)],
@@ -63,8 +63,7 @@ export function QueuesView({ place: { typed }, go }: ViewProps) {
       {failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
       {replies.every((one) => one?.isComplete) && !reply?.queues.length && !hasStreams(streams.reply) && (
         <Empty title="No queue was found">
-          This view shows streams with consumer groups or scheduled jobs, and BullMQ queues, whose keys begin like
-          bull:mail:
+          This view shows streams, scheduled jobs, and BullMQ queues, whose keys begin like bull:mail:
         </Empty>
       )}
       <Table labels={['Queue', 'Oldest waiting', ...columns.map(([label]) => label)]} rows={reply?.queues.map(row)} />
@@ -136,9 +135,7 @@ function groupRow(group: StreamGroup) {
         <a href={hashOf('Keys', { typed: toInput(key), key })}>
           <Text bytes={key} />
         </a>{' '}
-        <span class="muted">
-          <Text bytes={name} />
-        </span>
+        <span class="muted">{name === null ? <i>no group yet</i> : <Text bytes={name} />}</span>
       </td>
       {groupColumns.map(([label, content]) => (
         <td key={label} data-label={label}>

@@ -1,0 +1,165 @@
+/**
+ * The web page's console: the CLI's shell for one browser tab. The page only sends what was typed, and shows the
+ * events.
+ *
+ * Invariant: every command gets one reply, in order, so the oldest entry without one is the running command's.
+ */
+import { isErrorReply } from '../../client/error-reply.js';
+import type { ConsoleEntry, ConsoleEvent, ConsoleInput } from '../../ui/api.js';
+import { adviceFor } from '../shell/advice.js';
+import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
+import { mayHoldPassword } from '../shell/passwords.js';
+import { replyTables } from '../shell/reply.js';
+import { type Command, Runner } from '../shell/runner.js';
+import { InputConverter, isBlankOrComment, nameOf } from '../shell/typed.js';
+
+/** A command is interrupted after this long, so that a blocking command cannot hang the console. */
+const maxCommandMs = 30_000;
+const maxWaiting = 1_000;
+const unclosedReply = 'ERR syntax a quote or bracket is not closed, so nothing was sent; close it, or quote the word';
+const stoppedReply = 'ERR cancelled the command was not sent, because of the one before it';
+const tooManyReply = `ERR too-large over ${maxWaiting} commands would wait, so these were not sent; pipe them to the CLI`;
+
+type TypedCommand = Command & { readonly typed: string };
+
+/** Splits input into commands. An open quote or bracket continues in the next line, but not in the next input. */
+function* commandsIn(input: string): Generator<TypedCommand> {
+  let converter = new InputConverter();
+  let lines: string[] = [];
+  for (const line of input.split(/\r?\n|\r/)) {
+    lines.push(line);
+    const text = converter.add(line);
+    if (text === undefined) continue;
+    if (!isBlankOrComment(text)) yield { text, typed: lines.join('\n') };
+    converter = new InputConverter();
+    lines = [];
+  }
+  if (lines.length > 0) yield { text: lines[0]!, typed: lines.join('\n'), refusal: unclosedReply };
+}
+
+export class Console {
+  readonly #options: ClusterClientOptions;
+  readonly #emit: (event: ConsoleEvent) => void;
+  readonly #runner: Runner;
+  #client: ClusterClient;
+  #inputs = 0;
+  #entries = 0;
+  #replies = 0;
+  #wasInTransaction = false;
+  /** Interrupts the running command, or ends an idle transaction. */
+  #timer: NodeJS.Timeout | undefined;
+
+  /** With `mayHaveTransaction`, the tab's last console has ended in a state that the page does not know to be idle. */
+  constructor(options: ClusterClientOptions, mayHaveTransaction: boolean, emit: (event: ConsoleEvent) => void) {
+    this.#options = options;
+    this.#emit = emit;
+    this.#client = this.#connect(options.database);
+    this.#runner = new Runner({
+      client: () => this.#client,
+      takeOver: () => {
+        this.#limitCommand();
+        return false;
+      },
+      warn: (advice) => {
+        clearTimeout(this.#timer);
+        this.#show({ id: this.#replies, advice });
+      },
+      released: () => {
+        if (this.#runner.command !== undefined) this.#limitCommand();
+        this.#show();
+      },
+    });
+    if (mayHaveTransaction) this.#client.abandonTransaction('the connection of the page was lost');
+  }
+
+  #connect(database: number | undefined): ClusterClient {
+    const show = () => this.#show();
+    return new ClusterClient(
+      { ...this.#options, database },
+      {
+        reply: (line) => this.#onReply(line.toString()),
+        quit: () => {
+          this.#client = this.#connect(this.#client.database);
+          this.#cancelQueue();
+          this.#show();
+        },
+        note: show,
+        connected: show,
+        unreachable: show,
+        drain: () => {},
+      },
+    );
+  }
+
+  input({ text }: ConsoleInput): void {
+    const runner = this.#runner;
+    this.#inputs++;
+    if (!runner.held?.isAsking || !runner.takeAnswer(text)) {
+      const commands = [...commandsIn(text)];
+      const fits = runner.queue.length + commands.length <= maxWaiting;
+      for (const command of fits ? commands : commands.slice(0, 1)) {
+        if (!fits) command.refusal = tooManyReply;
+        runner.queue.push(command);
+        const isSecret = mayHoldPassword(command.text);
+        const line = isSecret ? `${nameOf(command.text)} ••••••` : command.typed;
+        this.#show({ id: this.#entries++, line, isSecret });
+      }
+      runner.next();
+    }
+    this.#show();
+  }
+
+  #limitCommand(): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#client.unblock() || this.#client.interrupt(), maxCommandMs);
+  }
+
+  #onReply(reply: string): void {
+    const runner = this.#runner;
+    const command = runner.command!;
+    clearTimeout(this.#timer);
+    if (runner.stopsAt(reply)) this.#cancelQueue();
+    runner.finish();
+    const advice = adviceFor(command, reply);
+    const outcome = { reply, isError: isErrorReply(reply), tables: replyTables(command, reply) };
+    this.#show({ id: this.#replies++, ...outcome, inTransaction: this.#wasInTransaction, ...(advice && { advice }) });
+    // The node rolls an idle transaction back without telling its client.
+    if (this.#client.inTransaction && Number.isFinite(this.#client.transactionIdleMs))
+      this.#timer = setTimeout(() => this.#abandonIdle(), this.#client.transactionIdleMs);
+    // Deferred, because the client has not finished with this reply.
+    queueMicrotask(() => runner.next());
+  }
+
+  #abandonIdle(): void {
+    if (this.#client.inTransaction && this.#client.unanswered === 0)
+      this.#client.abandonTransaction('the connection was closed for being idle');
+    this.#show();
+  }
+
+  /** Refuses the commands rather than drop them, because later input may be meant for a transaction that they begin. */
+  #cancelQueue(): void {
+    for (const command of this.#runner.queue) command.refusal = stoppedReply;
+    this.#runner.isStopped = false;
+  }
+
+  #show(entry?: ConsoleEntry): void {
+    const { hasFailedTransaction, lacksCommit, database } = this.#client;
+    this.#wasInTransaction = lacksCommit;
+    const transaction = hasFailedTransaction ? 'failed' : lacksCommit ? 'open' : 'none';
+    const isAsking = this.#runner.held?.isAsking === true;
+    const state = {
+      transaction,
+      database,
+      isAsking,
+      inputs: this.#inputs,
+      isBusy: this.#replies < this.#entries,
+    } as const;
+    this.#emit({ type: 'console', state, ...(entry && { entry }) });
+  }
+
+  close(): void {
+    clearTimeout(this.#timer);
+    this.#runner.close();
+    this.#client.close();
+  }
+}

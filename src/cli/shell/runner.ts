@@ -1,0 +1,115 @@
+/**
+ * Runs typed commands one at a time, for the prompt (terminal.ts) and for the web page's console.
+ *
+ * Invariants:
+ * - A command that must not be sent still goes to the client, as a refusal. So its transaction cannot commit.
+ * - After a line that is no command, or a refused SELECT, input that came ahead of the error does not run.
+ * - A write to a table's key needs consent (bypass.ts). A line that came before the question never answers it.
+ */
+import { isErrorReply } from '../../client/error-reply.js';
+import { declinedReply, findBypass } from './bypass.js';
+import type { ClusterClient } from './cluster-client.js';
+import { mustSucceed, typedRefusal } from './refusals.js';
+
+export interface Command {
+  /** A line of the protocol. */
+  readonly text: string;
+  /** The reply, if the command must not be sent. */
+  refusal?: string | undefined;
+}
+
+interface RunnerHost {
+  client(): ClusterClient;
+  /** Runs a command that needs no node, and returns whether this was one. */
+  runLocally?(text: string): boolean;
+  /** Called when a command begins. Returns true if the host runs it, and then calls `finish`. */
+  takeOver?(line: Buffer): boolean;
+  /** Shows why the command may bypass a table. With `isQuestion`, the runner waits for `release`. */
+  warn(text: string, isQuestion: boolean): void;
+  /** Whether the user is leaving, and so can answer no question. */
+  isLeaving?(): boolean;
+  /** Called after `release`. */
+  released?(): void;
+}
+
+/** Words that users know from other programs, and the commands that they stand for. */
+const aliases: ReadonlyMap<string, string> = new Map([
+  ['?', 'HELP'],
+  ['exit', 'QUIT'],
+]);
+
+export class Runner {
+  /** The commands that were typed or pasted ahead. */
+  readonly queue: Command[] = [];
+  /** The command that waits for its reply. */
+  command: string | undefined;
+  /** Set while that command is not sent yet, because it may bypass a table. */
+  held: { readonly line: Buffer; isAsking: boolean } | undefined;
+  /** Whether an error has stopped the input that came ahead of it. */
+  isStopped = false;
+  readonly #host: RunnerHost;
+  #mustSucceed = false;
+  #isClosed = false;
+
+  constructor(host: RunnerHost) {
+    this.#host = host;
+  }
+
+  /** Begins the next command of the queue, unless one is running. */
+  next(): void {
+    while (this.command === undefined && !this.#isClosed && !this.isStopped && this.queue.length > 0) {
+      const queued = this.queue.shift()!;
+      const text = aliases.get(queued.text.trim().toLowerCase()) ?? queued.text;
+      if (this.#host.runLocally?.(text)) continue;
+      const line = Buffer.from(text);
+      const refusal = queued.refusal ?? typedRefusal(text);
+      this.command = text;
+      this.#mustSucceed = refusal !== undefined || mustSucceed(line);
+      // Deferred, so that the reply sees the rest of a paste that arrived with this line.
+      if (refusal !== undefined) queueMicrotask(() => this.#host.client().refuse(refusal, line));
+      else if (!this.#host.takeOver?.(line)) void this.#sendOrAsk(text, line);
+    }
+  }
+
+  /** Decides whether the present command's reply stops the input. `hasInput`: the user has typed or pasted beyond it. */
+  stopsAt(reply: string, hasInput = this.queue.length > 0): boolean {
+    this.isStopped = this.#mustSucceed && isErrorReply(reply) && hasInput;
+    return this.isStopped;
+  }
+
+  finish(): void {
+    this.command = undefined;
+  }
+
+  async #sendOrAsk(text: string, line: Buffer): Promise<void> {
+    const lookup = findBypass(text, this.#host.client());
+    if (!lookup) return this.#host.client().send(line);
+    const held = { line, isAsking: false };
+    this.held = held;
+    const bypass = await lookup;
+    if (this.held !== held || this.#isClosed) return;
+    held.isAsking = bypass?.needsConsent === true && !this.#host.isLeaving?.();
+    if (bypass) this.#host.warn(bypass.warning, held.isAsking);
+    if (!held.isAsking) this.release(!bypass?.needsConsent);
+  }
+
+  /** Answers the question. Returns false if the line is not an answer, as in a slow paste; it then counts as "no". */
+  takeAnswer(line: string): boolean {
+    const answer = line.trim().toLowerCase();
+    const isAnswer = /^(y|yes|n|no|)$/.test(answer);
+    this.release(isAnswer && answer.startsWith('y'));
+    return isAnswer;
+  }
+
+  release(sends: boolean): void {
+    const { line } = this.held!;
+    this.held = undefined;
+    if (sends) this.#host.client().send(line);
+    else this.#host.client().refuse(declinedReply, line);
+    this.#host.released?.();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+}
