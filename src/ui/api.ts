@@ -415,7 +415,7 @@ export interface Clients {
 
 // ── The console ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** What the user has entered at once. The other fields count only in a socket's first input, which starts its console. */
+/** What the user has entered at once. Only a socket's first input starts a console with the other fields. */
 export interface ConsoleInput {
   readonly text: string;
   readonly database: number;

@@ -71,7 +71,7 @@ export class Runner {
     }
   }
 
-  /** Decides whether the present command's reply stops the input. `hasInput`: the user has typed or pasted beyond it. */
+  /** Decides whether the present command's reply stops the input. `hasInput`: the user has typed beyond it. */
   stopsAt(reply: string, hasInput = this.queue.length > 0): boolean {
     this.isStopped = this.#mustSucceed && isErrorReply(reply) && hasInput;
     return this.isStopped;
