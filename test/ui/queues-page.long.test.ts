@@ -69,7 +69,7 @@ describe('Queues', () => {
   });
 
   it('shows the scheduled jobs of a stream that does not exist yet', async () => {
-    await db.schedule('<b>', { é: '😀3:<img src=x>', none: '' }, { name: '<i>', delayMs: 3.5 * hourMs });
+    await db.schedule('<b>', { é: '😀3:<img src=x>', none: '' }, { name: '<i>', delayMs: 3.25 * hourMs });
     await db.bytes.schedule(
       '<b>',
       { raw: Buffer.of(0xff, 0xc3), b: Buffer.from('1') },
