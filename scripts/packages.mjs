@@ -24,7 +24,7 @@ function packagesOf(lockfile) {
 }
 
 /** The development dependencies that builds use. The others are for tests. */
-export const compilers = ['@types/node', 'assemblyscript', 'msgpackr', 'typescript'];
+export const compilers = ['@types/node', '@types/ws', 'assemblyscript', 'msgpackr', 'typescript'];
 export const compilersWithPage = [...compilers, 'preact', 'uplot', 'vite'];
 
 const directoryOf = (name) => `node_modules/${name}`;
