@@ -11,7 +11,7 @@ import { commands } from '../../src/protocol/commands.js';
 import { sniff } from '../../src/protocol/connections/sniff.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
-import { StoreEvent } from '../../src/store/store.js';
+import { EntryType, StoreEvent, versions } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { ControlError } from '../../src/transport/control.js';
@@ -249,6 +249,10 @@ function feedFrames(count: number, dice: Dice): number {
 }
 
 const [kernel, twin] = [new Harness(new WasmStore(testOptions())), new Harness(new JsStore(testOptions()))];
+for (const harness of [kernel, twin]) {
+  harness.commit(harness.store.configRecord({ version: versions.newest }), EntryType.config);
+  harness.applyAll();
+}
 const kinds = [
   { what: 'lines to the kernel', harness: kernel, run: (dice: Dice, of: number) => feedLines(kernel, of / 4, dice) },
   { what: 'requests to the kernel', harness: kernel, run: (dice: Dice, of: number) => feedRequests(kernel, of, dice) },
