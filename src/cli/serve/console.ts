@@ -18,7 +18,7 @@ const maxCommandMs = 30_000;
 const maxWaiting = 1_000;
 const unclosedReply = 'ERR syntax a quote or bracket is not closed, so nothing was sent; close it, or quote the word';
 const stoppedReply = 'ERR cancelled the command was not sent, because of the one before it';
-const tooManyReply = `ERR too-large over ${maxWaiting} commands would wait, so these were not sent; pipe them to the CLI`;
+const tooManyReply = `ERR too-large over ${maxWaiting} commands would wait, so none was sent; pipe them to the CLI`;
 
 type TypedCommand = Command & { readonly typed: string };
 
