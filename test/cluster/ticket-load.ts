@@ -24,10 +24,13 @@ export class TicketLoad {
   readonly #stopping = new AbortController();
   readonly #consumer: Promise<unknown> | undefined;
   readonly #workers: Worker[];
+  #secondLocker: Db;
+  #issuing: Promise<unknown> | undefined;
 
   constructor(old: Db, current: Db) {
     this.#old = old;
     this.#current = current;
+    this.#secondLocker = old;
     this.#workers = [this.#work(current, 'current')];
     if (typeof old.table === 'function') this.#workers.push(this.#work(old, 'old'));
     else this.#consumer = this.#consume().catch((error) => error);
@@ -46,8 +49,18 @@ export class TicketLoad {
     return [this.#tokens.length, this.#handled.old, this.#handled.current];
   }
 
+  /** This release's client takes part in the lock during `work`, because its locks need nodes of this release. */
+  async withCurrentLocks(work: () => Promise<void>): Promise<void> {
+    this.#secondLocker = this.#current;
+    await work();
+    this.#secondLocker = this.#old;
+    await this.#issuing;
+  }
+
   async step(): Promise<void> {
-    await Promise.all([this.#old, this.#current, this.#old, this.#current].map((db) => this.#issue(db)));
+    const lockers = [this.#old, this.#secondLocker];
+    this.#issuing = Promise.all([...lockers, ...lockers].map((db) => this.#issue(db)));
+    await this.#issuing;
     // The pause lets the workers keep up.
     await sleep(50);
   }
