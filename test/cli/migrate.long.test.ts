@@ -125,7 +125,9 @@ async function contents(port: number, ...first: string[][]): Promise<unknown[]> 
   ];
   for (const key of ['c:stream', 'c:new', 'c:trimmed']) {
     const info = await ask('XINFO', 'STREAM', key);
-    seen.push(info[1], info.slice(6, 12), await ask('XINFO', 'GROUPS', key));
+    // A group's last field is its lag, which Redis only estimates.
+    const groups = (await ask('XINFO', 'GROUPS', key)).map((group) => (group as unknown[]).slice(0, -2));
+    seen.push(info[1], info.slice(6, 12), groups);
   }
   connection.close();
   return seen;

@@ -327,7 +327,7 @@ describe('distributed cluster', () => {
     expect(await twin.run!.finish(15_000)).toEqual({ code: 1, signal: null });
     expect(twin.run!.stderr).toMatch(new RegExp(`^distributed: .*node 2 is a member at ${two.address}`, 'm'));
     await Promise.all([one.kill(), three_.kill()]);
-    await until('node 2 knows of no leader', 10_000, async () => (await two.status()).leader === null);
+    await until('node 2 knows of no leader', 10_000, async () => (await two.status()).role === 'candidate');
     expect((await cluster(two, 'status')).stdout).toMatch(/^no leader: these are the members as node 2 knows them$/m);
   });
 });

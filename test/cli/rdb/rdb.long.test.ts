@@ -77,7 +77,10 @@ elseif kind == 'zset' then
   -- Redis 7.0 prints scores with 17 digits.
   for i = 2, #all, 2 do if not all[i]:find('inf') then all[i] = string.format('%.17g', all[i]) end end
 elseif kind == 'stream' then
-  all = {call('xrange', key, '-', '+'), call('xinfo', 'groups', key), {unpack(call('xinfo', 'stream', key), 7)}}
+  local groups = call('xinfo', 'groups', key)
+  -- The last field is the lag, which Redis only estimates.
+  for _, group in ipairs(groups) do group[12] = nil end
+  all = {call('xrange', key, '-', '+'), groups, {unpack(call('xinfo', 'stream', key), 7)}}
   for _, one in ipairs(redis.pcall('xpending', key, 'g', '-', '+', 999)) do all[#all + 1] = {one[1], one[2], one[4]} end
 else
   for i, name in ipairs(call(kind == 'set' and 'smembers' or 'hkeys', key)) do
@@ -181,8 +184,8 @@ it('DUMP payloads move to and from Redis, including consumer timestamps and dele
   const keys = await keysAt(redis);
   const groups = async (port: number) => {
     const [info] = await ask(port, lines('XINFO STREAM stream1 FULL'));
-    // Redis 7.0 has no active time, so the restored one must equal the seen time.
-    return JSON.stringify((info as Words).at(-1)).replace(/(?<="seen-time",(\d+)),"active-time",\1/g, '');
+    // Redis 7.0 has no active time, so the restored one must equal the seen time. It only estimates the lag.
+    return JSON.stringify((info as Words).at(-1)).replace(/(?<="seen-time",(\d+)),"active-time",\1|"lag",\w+/g, '');
   };
   await ask(redis, lines('PERSIST list1; XDEL stream1 2-8'));
   const before = [(await contents(redis))[0], await groups(redis)];
