@@ -79,7 +79,8 @@ function checkCommand(verb: 'lock' | 'register', name: string, command: readonly
   if (process.platform === 'win32') {
     const [when, call] = verb === 'lock' ? ['if the lock is lost', 'withLock'] : ['if it is killed', 'register'];
     throw new CliError(
-      `${verb} is not available on Windows, where it cannot stop the command ${when}; use WSL, or db.${call}() in a program`,
+      `${verb} is not available on Windows, where it cannot stop the command ${when}; ` +
+        `use WSL, or db.${call}() in a program`,
     );
   }
   if (name === '' || command[0] === '')
