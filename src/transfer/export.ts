@@ -2,17 +2,21 @@
  * Runs `distributed export`. It reads the same stream as a backup, so it shows one moment, and a slow reader costs the
  * node nothing.
  *
- * Strings are written as they arrive. The head and the pages of a collection or a large string come in any order, so
+ * Most strings are written as they arrive. The head and the pages of a collection or a large string come in any order, so
  * they are kept in a spool until the stream has ended, and are then read by the code that a node would run.
  *
  * A node announces enabled databases before the stream. Without that announcement, databases may still have been
  * enabled just afterwards, so the few keys with a database prefix are spooled too, until the settings record arrives.
  *
- * An unfinished `import --follow` has shifted all dates (position.ts). Its position can come anywhere in the stream, so
- * keys that expire decades from now are spooled too. The export has the real dates, and lacks the position key.
+ * Strings with a TTL are spooled too, because two records that can come anywhere in the stream decide about them:
+ * - The position of an unfinished `import --follow`, which has shifted all dates (position.ts). The export has the real
+ *   dates, and lacks the position key.
+ * - The owner key of a lease. Locks and leases belong to running processes, so the export has neither: a copy would give
+ *   a lock a second holder, or announce a service that has ended.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { pad4 } from '../base/format.js';
 import { stringAt } from '../commands/collections/large-strings.js';
 import { expiredCount, pendingCount } from '../commands/fields/deadlines.js';
 import { openHash } from '../commands/fields/hash.js';
@@ -23,15 +27,17 @@ import type { Dialect } from '../commands/rdb/format.js';
 import { limitReply } from '../commands/replies/limit.js';
 import { libraryStateIn } from '../commands/scripts/library-records.js';
 import { DATABASE_PREFIX_BYTES, databaseOf, hasDatabaseMark } from '../protocol/databases.js';
+import { isLockKey, lockSuffixLength, ownerKey } from '../protocol/lock-keys.js';
 import type { Backup, BackupHeader } from '../replica/backup/file.js';
-import { isLiveKey, recordsIn } from '../replica/backup/records.js';
+import { isLiveKey, recordsIn, type StoredRecord } from '../replica/backup/records.js';
 import { settingsIn } from '../replica/settings.js';
 import { Kind, ValueType } from '../store/collections.js';
 import { isNodeInterpreted, SETTINGS_KEY } from '../store/config.js';
+import { SnapshotEntry } from '../store/snapshot.js';
 import { CliError, printNotice } from '../terminal/report.js';
 import { type ExportedKey, type ExportFilter, type ExportFormat, jsonFormat, RdbFormat } from './export-formats.js';
 import { parsePosition } from './follow/position-record.js';
-import { mayBeShifted, POSITION_KEY, unshifter } from './position.js';
+import { POSITION_KEY, unshifter } from './position.js';
 import { Spool } from './spool.js';
 import { interruptible, pluralize, print, withProgress } from './streams.js';
 
@@ -103,6 +109,10 @@ export class Exporter {
   readonly #format: ExportFormat;
   readonly #filter: ExportFilter;
   readonly #spooledRecords = new SpooledRecords();
+  /** The spool's positions of the strings that are decided at the end, as chunks of whole records. */
+  readonly #spooledStrings: number[] = [];
+  /** The keys of locks and leases, by `versionOf`. */
+  readonly #lockKeys = new Set<string>();
   readonly #nodeRecords = new Map<string, Buffer>();
   /** Undefined until it is known whether databases are enabled. */
   #hasDatabases: boolean | undefined;
@@ -118,6 +128,8 @@ export class Exporter {
   async *texts(): AsyncGenerator<string> {
     for await (const bytes of this.#backup.chunks)
       yield this.#stringsIn(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+    for (const position of this.#spooledStrings)
+      yield this.#spooledStringsIn(this.#spooledRecords.spool.bytes(position));
     yield* this.#spooledTexts();
     if (this.#format.libraries && this.#filter.prefix.length === 0)
       yield this.#format.libraries(libraryStateIn((key) => this.#nodeRecords.get(key)).libraries);
@@ -125,11 +137,11 @@ export class Exporter {
 
   #stringsIn(chunk: Buffer): string {
     const { heads, pages, spool } = this.#spooledRecords;
+    const undecided: Buffer[] = [];
     let text = '';
     for (const record of recordsIn(chunk)) {
       const { at, keyLength, valueLength, deadline, kind } = record;
-      const key = chunk.subarray(at, at + keyLength);
-      const value = chunk.subarray(at + keyLength, at + keyLength + valueLength);
+      const { key, value } = contentOf(chunk, record);
       if (kind === Kind.page) pages.set(key.toString('latin1'), spool.add(value, keyLength));
       if (kind === Kind.system && isNodeInterpreted(key.toString('latin1')))
         this.#nodeRecords.set(key.toString('latin1'), Buffer.from(value));
@@ -143,18 +155,43 @@ export class Exporter {
         this.unshift = unshifter([dates, cutDates], this.#backup.header.dateMs);
         continue;
       }
-      const keyInfo = this.#matchFilter(key, deadline);
-      const isAmbiguous =
-        (this.#hasDatabases === undefined && hasDatabaseMark(startOf(key))) ||
-        (!this.unshift && mayBeShifted(keyInfo?.expiresMs ?? 0));
-      if (isAmbiguous || (keyInfo && type !== ValueType.string))
-        heads.set(key.toString('latin1'), { type, deadline, position: spool.add(value, keyLength) });
-      else if (keyInfo) {
-        text += this.#format.string(keyInfo, value);
-        this.keys++;
+      if (key.at(-lockSuffixLength) === 0 && isLockKey(key.toString('latin1'))) {
+        this.#lockKeys.add(versionOf(key.toString('latin1'), record));
+        continue;
       }
+      const keyInfo = this.#matchFilter(key, deadline);
+      const isAmbiguous = this.#hasDatabases === undefined && hasDatabaseMark(startOf(key));
+      if (!keyInfo && !isAmbiguous) continue;
+      if (type !== ValueType.string)
+        heads.set(key.toString('latin1'), { type, deadline, position: spool.add(value, keyLength) });
+      else if (isAmbiguous || deadline !== 0)
+        undecided.push(chunk.subarray(at - SnapshotEntry.data, at + pad4(keyLength + valueLength)));
+      else text += this.#string(keyInfo!, value);
+    }
+    if (undecided.length > 0) this.#spooledStrings.push(spool.append(Buffer.concat(undecided)));
+    return text;
+  }
+
+  #spooledStringsIn(chunk: Buffer): string {
+    let text = '';
+    for (const record of recordsIn(chunk)) {
+      const { key, value } = contentOf(chunk, record);
+      const keyInfo = this.#matchFilter(key, record.deadline);
+      if (keyInfo && !this.#isLeased(key, keyInfo.key, record)) text += this.#string(keyInfo, value);
     }
     return text;
+  }
+
+  /** A key is leased while its owner key has the same revision and deadline (src/commands/coordination/locks.ts). */
+  #isLeased(storedKey: Buffer, key: Buffer, record: StoredRecord): boolean {
+    if (this.#lockKeys.size === 0) return false;
+    const databasePrefix = storedKey.toString('latin1', 0, storedKey.length - key.length);
+    return this.#lockKeys.has(versionOf(databasePrefix + ownerKey(key.toString('latin1')), record));
+  }
+
+  #string(keyInfo: ExportedKey, value: Buffer): string {
+    this.keys++;
+    return this.#format.string(keyInfo, value);
   }
 
   #matchFilter(storedKey: Buffer, deadline: number): ExportedKey | undefined {
@@ -188,12 +225,20 @@ export class Exporter {
         if (expiredCount(hash, times.logTime) === hash.main.size) continue;
         this.expiringFields += pendingCount(hash, times.logTime);
       }
-      if (type !== ValueType.string && type !== ValueType.largeString) yield* this.#format.collection(keyInfo, open);
+      if (type !== ValueType.largeString) yield* this.#format.collection(keyInfo, open);
       else yield this.#format.string(keyInfo, Buffer.from(stringAt(open(), keyInfo.key.toString('latin1'))!, 'latin1'));
       this.keys++;
     }
   }
 }
+
+const contentOf = (chunk: Buffer, { at, keyLength, valueLength }: StoredRecord) => ({
+  key: chunk.subarray(at, at + keyLength),
+  value: chunk.subarray(at + keyLength, at + keyLength + valueLength),
+});
+
+const versionOf = (storedKey: string, { revision, deadline }: StoredRecord): string =>
+  `${revision} ${deadline} ${storedKey}`;
 
 /** Returns the start of a stored key if it could be a database prefix, otherwise ''. */
 const startOf = (storedKey: Buffer): string =>

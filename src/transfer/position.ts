@@ -6,11 +6,14 @@
  * expiry date of a key or hash field is *shifted* 95 years into the future. TTLs are first capped at 40 years, so that
  * a shifted date cannot be mistaken for a real one.
  */
+import { isLockKey } from '../protocol/lock-keys.js';
 
 /** This key exists in database 0 while an import is unfinished. It is not part of the imported data. */
 export const POSITION_KEY = 'distributed:import';
 
-export const isPositionKey = (database: number, key: string): boolean => database === 0 && key === POSITION_KEY;
+/** Whether a key is data. The position and the keys of locks are neither compared nor deleted as extra. */
+export const isDataKey = (database: number, key: string): boolean =>
+  !(database === 0 && key === POSITION_KEY) && !isLockKey(key);
 
 const yearMs = 365 * 24 * 3_600_000;
 export const SHIFT_MS = 95 * yearMs;
@@ -36,9 +39,6 @@ export function shiftedRange(span: DateSpan | undefined, nowMs = Date.now()): re
   if (!span) return [shiftedAfter(nowMs), nowMs + MAX_TTL_MS + SHIFT_MS + driftMs];
   return span.length === 0 ? [0, 0] : [span[0] - driftMs, span[1] + driftMs];
 }
-
-/** Whether any import, however long ago it was abandoned, can have shifted this date. */
-export const mayBeShifted = (dateMs: number): boolean => dateMs > SHIFT_MS - driftMs;
 
 /** Returns a function that restores a date as `--finish` does, given the spans that the import has recorded. */
 export function unshifter(spans: readonly (DateSpan | undefined)[], nowMs: number): (dateMs: number) => number {

@@ -83,5 +83,6 @@ export const reasons = {
   replaced: 'replaced during the import',
   denied: 'that the Redis user may not read',
   consulLock: 'of a Consul lock or semaphore, whose session cannot be copied',
+  lock: 'of locks and leases, which belong to running processes',
   lease: 'with a lease: the file does not say when it ends',
 } as const;

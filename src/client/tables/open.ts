@@ -1,5 +1,7 @@
 /** Finds tables, and opens one from its catalog, without the application's definition. */
+
 import { fromLatin1 } from '../../base/latin1.js';
+import { isLockKey } from '../../protocol/lock-keys.js';
 import type { CallOptions } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
 import { prefixEnd, type Target } from '../db/keys.js';
@@ -20,7 +22,7 @@ export interface TableKey {
 /** Parses a key that has the form of a table's. It belongs to a table only if the catalog exists. */
 export function tableKeyOf(key: string): TableKey | undefined {
   const end = key.indexOf('#');
-  if (end < 1) return undefined;
+  if (end < 1 || isLockKey(key)) return undefined;
   const name = key.slice(0, end);
   if (key.startsWith('#r/', end)) return { name, kind: 'record', rest: key.slice(end + 3) };
   if (key.startsWith('#i/', end)) return { name, kind: 'entry', rest: key.slice(end + 3) };
