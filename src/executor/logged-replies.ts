@@ -1,18 +1,25 @@
 /**
  * Replies that are too long for their session. A round's entry holds all its replies, so the session stores only where
  * the reply is, and the leader answers a retry from its log. So a pop keeps its element through a failover.
+ * Every member keeps such an entry for a minute, whatever is written meanwhile, unless its disk is short of space.
  *
  * The stored line begins like any `lost`, which is what an older leader sends to the client. Its numbers are in base
  * 36, so that it fits the 63 bytes that a session always keeps.
  */
+import { bufferOf } from '../base/bytes.js';
 import { type Reply, Status } from '../commands/replies/reply.js';
+import type { Clock } from '../env/env.js';
 import { messages } from '../protocol/commands.js';
 import { lostHead } from '../protocol/lost-delivery.js';
 import type { ReplicaApi } from '../replica/api.js';
-import { readRound } from '../store/rounds.js';
+import { indexOf, isRound, readRound } from '../store/rounds.js';
 import { readResults, splitResults } from './batch.js';
 
 const head = `${lostHead}@`;
+const headBytes = Buffer.from(head);
+/** Six times the default timeout of a call. */
+const retentionMs = 60_000;
+const markIntervalMs = 1_000;
 
 /** The line that stands for a reply. `position` counts the earlier replies of the round at this log index. */
 export const pointerTo = (index: number, position: number): string =>
@@ -48,5 +55,36 @@ export class LoggedReplies {
     const round = readRound(record);
     const batches = round ? splitResults(round.results).slice(0, round.origins.length) : [];
     return { index, record, replies: batches.flatMap(readResults).flatMap(({ replies }) => replies) };
+  }
+}
+
+/** Tells which entries the log must keep, because a retry may ask for their replies. */
+export class ReplyRetention {
+  readonly #clock: Pick<Clock, 'monotonic'>;
+  /** Entries that a session points to, oldest first. Each also stands for those of the next `markIntervalMs`. */
+  readonly #marks: { readonly index: number; readonly at: number }[] = [];
+
+  constructor(clock: Pick<Clock, 'monotonic'>) {
+    this.#clock = clock;
+  }
+
+  /** A value that looks like a pointer only makes the log longer. */
+  applied(record: Uint8Array): void {
+    if (!isRound(record) || !bufferOf(record).includes(headBytes)) return;
+    const at = this.#clock.monotonic();
+    const last = this.#marks.at(-1);
+    if (last && at - last.at < markIntervalMs) return;
+    this.#dropExpired();
+    this.#marks.push({ index: indexOf(record), at });
+  }
+
+  get retainAfterIndex(): number {
+    this.#dropExpired();
+    return (this.#marks[0]?.index ?? Number.POSITIVE_INFINITY) - 1;
+  }
+
+  #dropExpired(): void {
+    const oldest = this.#clock.monotonic() - retentionMs - markIntervalMs;
+    while (this.#marks.length > 0 && this.#marks[0]!.at < oldest) this.#marks.shift();
   }
 }

@@ -85,6 +85,7 @@ class Member {
       caches: { list: [], evictions: 0, measured: () => [] },
       hasExpiringFields: () => false,
       evictingHelps: false,
+      retainAfterIndex: Number.POSITIVE_INFINITY,
       isIdle: true,
       longRequests: 0,
       reservedMs: undefined,

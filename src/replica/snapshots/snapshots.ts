@@ -46,7 +46,7 @@ import { SnapshotTaking, type SnapshotTakingDependencies } from './snapshot-taki
 
 interface OwnDependencies
   extends Pick<ReplicaCore, 'now' | 'wake' | 'store' | 'log' | 'options' | 'settle' | 'env' | 'guard'> {
-  readonly application: Pick<Application, 'connections'>;
+  readonly application: Pick<Application, 'connections' | 'retainAfterIndex'>;
   readonly applier: Pick<Applier, 'isBusy' | 'stagedIndex' | 'loaded'>;
   readonly backups: { readonly retainAfterIndex: number };
   readonly consensus: Pick<Consensus, 'sendToPeer' | 'raftForInput'>;
@@ -77,7 +77,7 @@ export class Snapshots {
   constructor(replica: Dependencies) {
     this.#replica = replica;
     this.#taking = new SnapshotTaking(replica, () =>
-      Math.min(this.#sending.retainAfterIndex, replica.backups.retainAfterIndex),
+      Math.min(this.#sending.retainAfterIndex, replica.backups.retainAfterIndex, replica.application.retainAfterIndex),
     );
     this.#sending = new SnapshotSending(replica, this);
     this.#receiving = new SnapshotReceiving(replica, this);

@@ -63,15 +63,17 @@ it('competing clients get each element once while leaders are killed', () =>
     expect(popped.toSorted((a, b) => a - b)).toEqual(Array.from({ length: pushed }, (_, n) => n));
   }));
 
-it('a retry gets `lost`, and pops nothing, once the log no longer has the reply', () =>
+it('the log keeps a reply for a minute of snapshots; then a retry gets `lost`, and pops nothing', () =>
   inCluster(
     async (cluster) => {
       const { db } = tapped(cluster);
       await db.rpush('list', ['x'.repeat(2_000), 'next']);
       const client = cluster.client(cluster.node(1));
       await client.ask('SESSION');
-      for (let sends = 0; sends < 2; sends++) expect(await client.ask('SEQ 1 LPOP list')).toHaveLength(2_002);
-      for (let n = 0; n < 100; n++, await cluster.sleep(100)) await db.set('noise', 'x'.repeat(10_000));
+      for (const pauseMs of [550, 150]) {
+        expect(await client.ask('SEQ 1 LPOP list')).toHaveLength(2_002);
+        for (let n = 0; n < 100; n++, await cluster.sleep(pauseMs)) await db.set('noise', 'x'.repeat(10_000));
+      }
       expect([await client.ask('SEQ 1 LPOP list'), await db.lrange('list')]).toEqual([messages.replyLost, ['next']]);
     },
     { nodes: 1, options: { snapshotLogBytes: 65_536, segmentBytes: 65_536 } },
