@@ -2,11 +2,25 @@
 import type { CallOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import type { WriteOptions } from '../db/collections.js';
+import type { Target } from '../db/keys.js';
 import { type Transaction, type TransactionOptions, targetOf } from '../db/transaction.js';
 import { transact } from '../transactions/transact.js';
 import { Access, again, type Operation, untilDone } from './access.js';
 import type { AnyDefinition } from './definition.js';
 import { tooLate } from './problems.js';
+
+/** The target of a table's calls that only read. They overtake the client's table writes. */
+export const readingTarget = (engine: Engine): Target => ({
+  get readsStale() {
+    return engine.readsStale;
+  },
+  get takesFollow() {
+    return engine.takesFollow;
+  },
+  read: (args, { signal, timeoutMs, isUnparsed } = {}) =>
+    engine.read(args, { signal, timeoutMs, isUnparsed, isOfTable: true }),
+  write: (args, options) => engine.write(args, options),
+});
 
 export function inTransaction<R>(
   engine: Engine,
@@ -20,7 +34,13 @@ export function inTransaction<R>(
 }
 
 /** Tries an operation once without a transaction, unless it has a fence. All its requests share one deadline. */
-export async function run<R>(engine: Engine, table: AnyDefinition, operation: Operation<R>, options?: WriteOptions) {
+export async function run<R>(
+  engine: Engine,
+  table: AnyDefinition,
+  operation: Operation<R>,
+  options?: WriteOptions,
+  target: Target = engine,
+) {
   const deadlineMs = engine.now() + (options?.timeoutMs ?? engine.timeoutMs);
   const remaining = (): CallOptions => {
     const timeoutMs = deadlineMs - engine.now();
@@ -31,7 +51,7 @@ export async function run<R>(engine: Engine, table: AnyDefinition, operation: Op
   try {
     const fence = options?.fence;
     if (fence) return await inTransaction(engine, table, operation, { ...remaining(), fence }, 'application');
-    const result = await operation(new Access(engine, engine, table, remaining));
+    const result = await operation(new Access(engine, target, table, remaining));
     return result === again ? await inTransaction(engine, table, operation, remaining(), 'application') : result;
   } finally {
     allowClose();
