@@ -53,3 +53,11 @@ it('neither deletes nor reports a held lock as an extra key', async () => {
   expect(await own(`RENEW ${second} 600000 job`)).toBe(1);
   expect((await run('compare', url)).code).toBe(0);
 });
+
+it('does not delete a leased key as extra, although no export has it', async () => {
+  await redis('SET a 1');
+  await own('SET extra 1 PX 600000', `LEASE primary up ${first} 600000 NX`);
+  expect((await run('import', url, '--delete-extra')).stdout).toContain('deleted 1 key ');
+  expect(await own(`LEASE primary up ${second} 600000 NX`)).toBe(null);
+  expect(await own(`RENEW ${first} 600000 primary`)).toBe(1);
+});
