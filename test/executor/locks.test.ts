@@ -54,6 +54,18 @@ describe('ACQUIRE', () => {
     }
   });
 
+  it('skips a waiter whose key was overwritten, and still sees the holder ahead of it', async () => {
+    const { ask } = await scene();
+    const [first, d] = [idOf(0), idOf(4)];
+    await ask(...[first, a, b, c].map((id) => `ACQUIRE job ${id} 9000 WAIT 0`), `RELEASE ${first} job`);
+    const [info] = await ask('LOCKINFO job COUNT 3');
+    const [holder, edited, last] = (info as RespValue[])[3] as [Grant, Grant, Grant];
+    await ask(['SET', edited[1], 'fixed']);
+    expect(tokensOf((await ask(`LOCKINFO job BEFORE ${c}`))[0])).toEqual([holder[0], last[0]]);
+    expect(await ask(`RELEASE ${a} job`, `ACQUIRE job ${c} 9000 WAIT 0`)).toEqual([1, last]);
+    expect(await ask(`RELEASE ${c} job`, `ACQUIRE job ${d} 9000`)).toEqual([1, expect.any(Array)]);
+  });
+
   it('leaves nothing after a failed try, and every command may be sent twice', async () => {
     const { ask } = await scene();
     const [grant, again, refused, size] = await ask(...[a, a, b].map((id) => `ACQUIRE job ${id} 9000`), 'DBSIZE');
