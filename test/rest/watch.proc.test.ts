@@ -4,6 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { connect as dial } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/client.js';
+import { Pacer } from '../../src/rest/pacer.js';
 import { hangMs, until } from '../support/cluster.js';
 import { smallNode } from './small-node.js';
 import { call, failure, newSecret, open } from './support.js';
@@ -169,11 +170,15 @@ it('holds one page in the memory ledger for each stalled reader, serves others, 
   const { mock } = vi.spyOn(pools.replies, 'charge');
   for (const socket of sockets)
     socket.write('GET /watch/p/ HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer test\r\n\r\n');
+  const pauses = vi.spyOn(Pacer.prototype, 'pause');
   await (await watch(`${url}/watch/p/`)).reaches(isReady);
+  expect(pauses.mock.calls.length).toBeGreaterThan(190);
+  pauses.mockRestore();
   const leases = new Set(mock.calls.map(([lease]) => lease));
-  await until('all have stalled', hangMs, () => [...leases].filter(({ bytes }) => bytes > 500_000).length === 5);
+  await until('all have stalled', hangMs, () => [...leases].filter(({ bytes }) => bytes > 200_000).length === 5);
+  expect(Math.max(...Array.from(leases, ({ bytes }) => bytes))).toBeLessThan(250_000);
   for (let n = 0; n < 100; n++) await db.set('p/0', 'y'.repeat(200_000));
-  expect(pools.replies.bytes).toBeGreaterThan(5 * 500_000);
+  expect(pools.replies.bytes).toBeGreaterThan(5 * 200_000);
   expect(Math.max(...mock.calls.map(([, bytes]) => bytes))).toBeLessThan(1_500_000);
   await until('they are closed', hangMs, () => pools.replies.bytes === 0);
   await Promise.all(sockets.map((socket) => once(socket.resume(), 'close')));
