@@ -148,13 +148,7 @@ function lrem(keyspace: Keyspace, [, key, arg, value]: readonly string[]): Reply
   const ranks: number[] = [];
   for (const rank of ranksOf(list.main, value!, count < 0 ? 'last' : 'first'))
     if (ranks.push(rank) === Math.abs(count)) break;
-  if (count >= 0) ranks.reverse();
-  // Delete from the highest rank down, so that lower ranks stay valid. Adjacent ranks are deleted together.
-  for (let i = 0; i < ranks.length; i++) {
-    const to = ranks[i]! + 1;
-    while (ranks[i + 1] === ranks[i]! - 1) i++;
-    list.main.deleteRange(ranks[i]!, to);
-  }
+  list.main.deleteRanks(count < 0 ? ranks.reverse() : ranks);
   list.save('lrem');
   return ranks.length;
 }

@@ -314,6 +314,21 @@ export class Tree {
     return oldValue;
   }
 
+  /** Deletes the entries at these ascending ranks, with one edit of each leaf. */
+  deleteRanks(ranks: readonly number[]): void {
+    for (let i = 0; i < ranks.length; ) {
+      let rank = ranks[i]!;
+      const maxChangedPages = this.#pages.changedCount + maxFreedPages;
+      const isDeleted = (): boolean | undefined => {
+        if (i === ranks.length || this.#pages.changedCount >= maxChangedPages) return undefined;
+        if (rank++ !== ranks[i]) return false;
+        i++;
+        return true;
+      };
+      this.#filter(this.#seekRank(rank - i, this.size - 1), isDeleted);
+    }
+  }
+
   deleteRange(from: number, to: number): void {
     const first = Math.max(from, 0);
     for (let left = Math.min(to, this.size) - first; left > 0; ) left -= this.deleteInLeaf(first, left);

@@ -79,13 +79,14 @@ function byRank(tree: Tree, model: TreeItem[], { kind, isSide }: Step, n: number
   model.splice(rank, kind === 'add' ? 0 : 1, ...(kind === 'delete' ? [] : [{ key: '', value }]));
 }
 
-/** Deletes scattered entries at once: by their keys, among absent and repeated ones, or by their values. */
+/** Deletes scattered entries at once: by their keys, among absent and repeated ones, or by values or ranks. */
 function deleteMany(tree: Tree, model: TreeItem[], { count, start, keyBytes }: Step, hasKeys: boolean): void {
   const drawn = model.filter((_, i) => i % (1 + (count % 7)) === 0 && i >= start % 50);
   const field = hasKeys ? 'key' : 'value';
   const texts = [...drawn, ...drawn.slice(0, 3)].map((entry) => entry[field]).concat(textOf(start, keyBytes));
   const isDeleted = (entry: TreeItem) => texts.includes(entry[field]);
   if (hasKeys && start % 3 > 0) assert.deepEqual(tree.deleteAll(texts.toReversed()), model.filter(isDeleted));
+  else if (start % 2 === 0) tree.deleteRanks(model.flatMap((entry, rank) => (isDeleted(entry) ? [rank] : [])));
   else tree.deleteWhere(isDeleted);
   model.splice(0, model.length, ...model.filter((entry) => !isDeleted(entry)));
 }
