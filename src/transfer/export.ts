@@ -2,8 +2,8 @@
  * Runs `distributed export`. It reads the same stream as a backup, so it shows one moment, and a slow reader costs the
  * node nothing.
  *
- * Most strings are written as they arrive. The head and the pages of a collection or a large string come in any order, so
- * they are kept in a spool until the stream has ended, and are then read by the code that a node would run.
+ * Most strings are written as they arrive. The head and the pages of a collection or a large string come in any
+ * order, so they are kept in a spool until the stream has ended, and are then read by the code of a node.
  *
  * A node announces enabled databases before the stream. Without that announcement, databases may still have been
  * enabled just afterwards, so the few keys with a database prefix are spooled too, until the settings record arrives.
@@ -11,8 +11,8 @@
  * Strings with a TTL are spooled too, because two records that can come anywhere in the stream decide about them:
  * - The position of an unfinished `import --follow`, which has shifted all dates (position.ts). The export has the real
  *   dates, and lacks the position key.
- * - The owner key of a lease. Locks and leases belong to running processes, so the export has neither: a copy would give
- *   a lock a second holder, or announce a service that has ended.
+ * - The owner key of a lease. Locks and leases belong to running processes, so the export has neither: a copy would
+ *   give a lock a second holder, or announce a service that has ended.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
