@@ -121,7 +121,7 @@ describe('reads', () => {
     // The answers to round 1 prove nothing for read 2; round 2 starts at once.
     const sent = host.step(heartbeatResponse(host, 2, 1));
     expect(host.reads).toEqual([{ id: 1, index: 1 }]);
-    expect(only('heartbeat', sent).map(({ round }) => round)).toEqual([2, 2]);
+    expect(only('heartbeat', sent).map(({ to, round }) => [to, round])).toEqual([[2, 2]]);
     host.step(heartbeatResponse(host, 3, 1), heartbeatResponse(host, 2, 1));
     expect(host.reads.length).toBe(1);
     host.step(heartbeatResponse(host, 3, 2));
