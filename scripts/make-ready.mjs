@@ -1,8 +1,9 @@
 /**
  * Makes a clone ready: installs and builds what is missing or outdated. If nothing is, it takes well under half a
  * second. It runs before `npm start` and `npm test`, so it uses only Node.js itself. With `--runtime` it installs and
- * builds only what a node needs to run, in a third of the time, and with `--tools` also tools/. With `--page` it builds
- * the web page, with `--package` what the package holds, and without a flag all, with the packages of tests.
+ * builds only what a node needs to run, in a third of the time. `--tools` adds tools/ and the bundle, which benchmarks
+ * must run as users do. With `--page` it builds the web page, with `--package` what the package holds, and without a
+ * flag all, with the packages of tests.
  * `--smoke` leaves out only the kernels with test exports, which `npm test` does not load.
  *
  * Contents decide what is outdated, never the times of files, because a check-out, a copy or another clock changes
@@ -58,7 +59,7 @@ const [flag] = process.argv.slice(2);
 const library = existsSync(join(root, 'dist', 'cjs')) ? ['commonjs', 'bundle'] : [];
 const buildsByFlag = {
   '--runtime': [...runtimeBuilds, ...library],
-  '--tools': [...runtimeBuilds, 'tools'],
+  '--tools': [...runtimeBuilds, 'bundle', 'tools'],
   '--page': ['page'],
   '--package': packageBuilds,
 };

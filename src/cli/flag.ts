@@ -99,10 +99,10 @@ export function readFlags<T extends OptionTable>(command: Command, table: T): Fl
   const entries = flagRows(table).map(([key, row]) => {
     const cliOption = flagOf(row);
     const isVariable = command.getOptionValueSource(cliOption.attributeName()) === 'env';
-    return [
-      key,
-      row.type === 'switch' && isVariable ? isOn(cliOption.envVar!) : command.getOptionValue(cliOption.attributeName()),
-    ];
+    if (row.type === 'switch' && isVariable) return [key, isOn(cliOption.envVar!)];
+    const value = command.getOptionValue(cliOption.attributeName());
+    // Commander stores `--no-x` as a false `x`.
+    return [key, cliOption.negate ? value === false : value];
   });
   return Object.fromEntries(entries);
 }

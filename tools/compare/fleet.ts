@@ -3,6 +3,7 @@
  * that it is warm: compiled code makes Node.js several times as fast as new processes are.
  */
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts, leaderFirst, startBare, startCluster, statusOf } from '../../src/bench/local-cluster.js';
 import { Program, type Service, serve } from '../../src/bench/program.js';
 import type { ProtocolName } from '../../src/bench/protocols/protocol.js';
@@ -43,6 +44,9 @@ export interface DelayedService extends Service {
   /** The addresses for clients that connect through the latency relay. */
   readonly remote: readonly Address[];
 }
+
+/** Our nodes stay idle this long. Otherwise their warm-up would slow down the next server that is measured. */
+const WARM_UP_MS = 10_000;
 
 export class Fleet {
   readonly #site: Site;
@@ -88,6 +92,14 @@ export class Fleet {
     return service;
   }
 
+  /** Stops all servers, and returns a new one as soon as it serves, before any warm-up. */
+  async justStarted(name: ServiceName): Promise<Service> {
+    await this.stopAllExcept(new Set());
+    const service = await starters[name](this.#site);
+    this.#running.set(name, service);
+    return service;
+  }
+
   /** Returns a service, starting it if necessary. */
   async get(name: ServiceName): Promise<{ readonly service: Service }> {
     const running = this.#running.get(name);
@@ -110,7 +122,9 @@ export class Fleet {
   async #start(name: ServiceName, site = this.#site): Promise<Service> {
     const program = programOf[name];
     if (program && programVersion(program) === undefined) throw new Error(howToInstall(program));
-    return starters[name](site);
+    const service = await starters[name](site);
+    if (!program && !name.startsWith('bare') && !process.env.DISTRIBUTED_NO_WARM_UP) await sleep(WARM_UP_MS);
+    return service;
   }
 
   async #ports(count: number): Promise<readonly number[]> {

@@ -9,7 +9,7 @@ Rows:
   1 to 7, table    the rows of the first table, or all of them
   cold             the first 1,500 SETs of one client and 15,000 HSETs of 50, on a new cluster in every round; the
                    first SETs on a new leader after a SIGKILL; each also relative to the fifth such run. etcd gets
-                   puts
+                   puts. Our nodes first idle for 10 s, as in all rows, and two more rows do without that
   steady           SET at 20 and 2,000 requests a second, on servers that have had no other load. Latency counts
                    from when a request was due
   snapshot         the same at 2,000 a second, while all three members write a snapshot of 1 GiB. etcd's come from
@@ -37,8 +37,8 @@ Rows:
   redis-benchmark  that program against one redis-server with appendfsync always, and against three nodes: strings,
                    collections as a share of SET, and the memory of a member of a large sorted set
   client           connect beside ioredis
-  tables           pages, getBy, inserts and a mix of pages and inserts, on a table with 100,000 records and two
-                   indexes, beside a replicated PostgreSQL
+  tables           pages, getBy, inserts, a mix of pages and inserts, and loading, on a table with 100,000 records
+                   and two indexes, beside a replicated PostgreSQL
   live             the time from an insert until its live page shows it, among 1,000 queries and 200 writes a second
   workers          work, scheduled jobs, consume, blpop, blmove and BullMQ, each with 32 loops in one client that
                    work off a backlog

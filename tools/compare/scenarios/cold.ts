@@ -42,10 +42,15 @@ async function afterFailover(fleet: Fleet, server: ServiceName): Promise<ColdFig
   return runRepeatedly(server, [await newLeader(server, targets.slice(1))], oneClient);
 }
 
+const atOnce = async (fleet: Fleet, server: ServiceName, load: Load): Promise<ColdFigures> =>
+  runRepeatedly(server, (await fleet.justStarted(server)).targets, load);
+
 const rows: Readonly<Record<string, (fleet: Fleet, server: ServiceName) => Promise<ColdFigures>>> = {
   'new cluster: 1,500 SETs, 1 client': (fleet, server) => onNewCluster(fleet, server, oneClient),
   'new leader: 1,500 SETs, 1 client': afterFailover,
   'new cluster: 15,000 HSETs, 50 clients': (fleet, server) => onNewCluster(fleet, server, manyClients),
+  'before the warm-up: 1,500 SETs, 1 client': (fleet, server) => atOnce(fleet, server, oneClient),
+  'before the warm-up: 15,000 HSETs, 50 clients': (fleet, server) => atOnce(fleet, server, manyClients),
 };
 
 export const cold: Scenario = {

@@ -5,6 +5,7 @@ import { connect, defineTable, unchecked } from '../../../src/client/client.js';
 import { type Fleet, type ServiceName, serviceNames } from '../fleet.js';
 import { POSTGRES_USER } from '../postgres.js';
 import { loadPackage } from '../programs.js';
+import type { Medians } from '../results.js';
 import { medianRateText } from '../text.js';
 import { measureAlternately, repeat, type Scenario, type Settings, warmUp } from './scenario.js';
 
@@ -107,6 +108,12 @@ const columnOf = (fleet: Fleet, server: ServiceName): Column => ({
 });
 
 /** The ratio is that of the first column to the last. */
+const rowOf = (title: string, medians: readonly Medians<'rate'>[]): string[] => [
+  title,
+  ...medians.map((one) => medianRateText(one, 'rate')),
+  (medians[0]!.rate / medians.at(-1)!.rate).toFixed(2),
+];
+
 async function measureCalls(calls: Calls, columns: readonly Column[], { rounds, seconds }: Settings) {
   const sides: { title: string; store: Store }[] = [];
   const loaded = Array.from({ length: records }, newBooking);
@@ -121,9 +128,13 @@ async function measureCalls(calls: Calls, columns: readonly Column[], { rounds, 
       const callsOf = (store: Store) => Array(callers).fill(() => call(store, loaded));
       for (const { store } of sides) await warmUp(callsOf(store));
       const medians = await measureAlternately(sides, rounds, ({ store }) => repeat(callsOf(store), seconds));
-      const ratio = medians[0]!.rate / medians.at(-1)!.rate;
-      table.push([title, ...medians.map((one) => medianRateText(one, 'rate')), ratio.toFixed(2)]);
+      table.push(rowOf(title, medians));
     }
+    const loadOf = (store: Store) => () => store.load(Array.from({ length: recordsPerLoad }, newBooking));
+    const loads = await measureAlternately(sides, rounds, async ({ store }) => ({
+      rate: recordsPerLoad * (await repeat([loadOf(store)], seconds)).rate,
+    }));
+    table.push(rowOf(`records loaded, ${recordsPerLoad} at a time`, loads));
     return [table];
   } finally {
     await Promise.all(sides.map(({ store }) => store.close()));

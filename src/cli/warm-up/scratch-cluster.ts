@@ -1,0 +1,129 @@
+/**
+ * Two nodes on this thread that keep nothing (warm-up.ts).
+ *
+ * V8 compiles code for the classes that it has seen. So these nodes use the real sockets, timers and file writes.
+ *
+ * Invariants: they share no file, store, log or meter with the real node. They dial only their own ports, and serve
+ * only the sockets that this object has dialled.
+ */
+import { connect, type Socket as NetSocket } from 'node:net';
+import { devNull } from 'node:os';
+import { MIB } from '../../base/sizes.js';
+import { defaultNodeOptions, type NodeOptions } from '../../config/options.js';
+import type { Disk, Env, Listener, Socket } from '../../env/env.js';
+import { realEnv } from '../../env/real.js';
+import { RealSocket } from '../../env/real-socket.js';
+import { type NodeRuntime, startRuntime } from '../../server/main.js';
+import { memoryDisk } from '../../test-server/in-memory.js';
+
+const host = '127.0.0.1';
+const nodeCount = 2;
+/** Nodes compare their state hashes after this many entries. */
+const checkpointEntries = 1_024;
+const entriesAtOnce = 64;
+const closedText = 'a scratch node has closed a connection';
+const ignore = (): void => {};
+
+/** Resolves when the warm-up may go on, and rejects if it must end. */
+export type Pause = () => Promise<void>;
+/** Resolves when the reply begins to arrive. */
+export type Send = (request: string) => Promise<void>;
+
+/** A disk in memory. Writes to the log go through the thread pool, as real ones do, but to the null device. */
+function scratchDisk({ disk, timers }: Env): Disk {
+  const memory = memoryDisk(timers.defer);
+  const open = memory.open.bind(memory);
+  memory.open = (path, options) => (options?.dsync && path.endsWith('.seg') ? disk.open(devNull) : open(path, options));
+  return memory;
+}
+
+export class ScratchCluster {
+  readonly #nodes: NodeRuntime[] = [];
+  readonly #listeners: Listener[] = [];
+  readonly #dialled: NetSocket[] = [];
+  readonly #pause: Pause;
+
+  /** `signal` stops the cluster, which ends every wait for a reply. */
+  constructor(pause: Pause, signal: AbortSignal) {
+    this.#pause = pause;
+    signal.addEventListener('abort', () => this.stop());
+  }
+
+  /** Resolves when the first node leads. */
+  async start(read: NodeOptions['read']): Promise<void> {
+    await this.#pause();
+    const accepts: ((socket: Socket) => void)[] = [];
+    for (let i = 0; i < nodeCount; i++) {
+      const accept = (socket: Socket) => (this.#isOwn(socket) && accepts[i] ? accepts[i]!(socket) : socket.destroy());
+      this.#listeners.push(await realEnv().network.listen(host, 0, accept));
+    }
+    const peers = this.#listeners.map(({ port }, i) => ({ id: i + 1, address: `${host}:${port}` }));
+    const sizes = { memoryBytes: 256 * MIB, memoryLimitBytes: 16 * MIB, segmentBytes: MIB / 4 };
+    for (const [i, listener] of this.#listeners.entries()) {
+      await this.#pause();
+      const env = realEnv();
+      Object.assign(env, { disk: scratchDisk(env) });
+      env.network.dial = (_host, port, connected) => this.#dial(port, connected);
+      env.network.listen = async (_host, _port, accept) => {
+        accepts[i] = accept;
+        return listener;
+      };
+      const own = { id: i + 1, host, port: listener.port, peers, dataDir: '(scratch)', read, log: ignore };
+      this.#nodes.push(await startRuntime(env, { ...defaultNodeOptions, ...sizes, ...own }));
+    }
+    while (!this.#nodes.every(({ replica, links }) => replica.raft && links.up.length === nodeCount - 1))
+      await this.#pause();
+    const { replica } = this.#nodes[0]!;
+    replica.consensus.raftForInput()!.campaign();
+    replica.wake();
+    while (!this.#nodes.every(({ store }) => store.applied > 0)) await this.#pause();
+  }
+
+  /** Commits enough entries for a comparison of state hashes. V8 discards the code that meets its first one. */
+  async passCheckpoint(): Promise<void> {
+    for (let count = 0; count < checkpointEntries; count++) {
+      if (count % entriesAtOnce === 0) await this.#pause();
+      this.#nodes[0]!.replica.consensus.proposeEmpty();
+    }
+  }
+
+  #isOwn({ remote }: Socket): boolean {
+    return this.#dialled.some((own) => !own.destroyed && remote === `${own.localAddress}:${own.localPort}`);
+  }
+
+  #dial(port: number, connected: () => void): Socket {
+    const socket = connect({ host, port, allowHalfOpen: true, noDelay: true }, connected);
+    this.#dialled.push(socket);
+    return new RealSocket(socket, `${host}:${port}`);
+  }
+
+  /** Connects a client. Its calls reject after an error reply, which would warm the wrong code. */
+  async client(role: 'leader' | 'follower'): Promise<Send> {
+    let settle: (failure?: string) => void = ignore;
+    const next = () =>
+      new Promise<void>((resolve, reject) => {
+        settle = (failure) => (failure === undefined ? resolve() : reject(new Error(failure)));
+      });
+    await this.#pause();
+    const socket = this.#dial(this.#listeners[role === 'leader' ? 0 : 1]!.port, () => settle());
+    const data = (bytes: Uint8Array) => settle(/^(-|ERR |UNKNOWN ).*/m.exec(`${bytes}`)?.[0]);
+    let isClosed = false;
+    const close = () => {
+      isClosed = true;
+      settle(closedText);
+    };
+    socket.on({ borrows: true, data, end: close, drain: ignore, close });
+    await next();
+    return (request) => {
+      if (isClosed) return Promise.reject(new Error(closedText));
+      socket.writeLatin1(request);
+      return next();
+    };
+  }
+
+  stop(): void {
+    for (const { replica } of this.#nodes) replica.fail(new Error('the warm-up has ended'));
+    for (const listener of this.#listeners) listener.close();
+    for (const socket of this.#dialled) socket.destroy();
+  }
+}
