@@ -42,7 +42,8 @@ it('a follower that freezes delays one read by a few milliseconds', async () => 
     const firstMs = await read();
     expect(firstMs).toBeLessThan(8);
     if (firstMs > 3) delayedReads++;
-    for (let count = 0; count < 3; count++) expect(await read()).toBeLessThan(2);
+    // A round that waits for the frozen follower is widened only after 3 ms.
+    for (let count = 0; count < 3; count++) expect(await read()).toBeLessThan(3);
     host.resume();
     await cluster.sleep(13);
   }
