@@ -71,7 +71,10 @@ function hsetnx(keyspace: Keyspace, [, key, field, value]: readonly string[]): R
 function hdel(keyspace: Keyspace, args: readonly string[]): Reply {
   const hash = openFields(keyspace, args[1]!, args.slice(2));
   let removedCount = 0;
-  for (let i = 2; i < args.length; i++) if (remove(hash, args[i]!)) removedCount++;
+  // Only a hash without a field order and without TTLs has nothing to maintain for each field.
+  if (args.length >= minBulkItems && hash.meta === '' && !hasDeadlines(hash))
+    removedCount = hash.main.deleteAll(args.slice(2), false).length;
+  else for (let i = 2; i < args.length; i++) if (remove(hash, args[i]!)) removedCount++;
   hash.save('hdel');
   return removedCount;
 }
