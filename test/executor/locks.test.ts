@@ -1,8 +1,9 @@
 /** ACQUIRE, LEASE, RENEW, RELEASE and LOCKINFO as a Redis client sees them, in simulated time. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { NodeOptions } from '../../src/config/options.js';
 import { ownerKey } from '../../src/protocol/lock-keys.js';
 import { Failure, type RespValue, respValue } from '../../src/protocol/resp-client.js';
+import type { NodeRuntime } from '../../src/server/main.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { track } from '../client/coordination/support.js';
 import { type Command, RawClient } from '../server/clients/raw-client.js';
@@ -151,6 +152,17 @@ describe('ACQUIRE', () => {
       await cluster.sleep(15);
       expect(granted).toEqual([2, 3, 4, 5].slice(0, at + 1));
     }
+  });
+
+  it('fills a large semaphore exactly, and lists its holders only a few times in a round', async () => {
+    const { ask, leader } = await scene();
+    const acquire = (n: number) => `ACQUIRE s ${idOf(n)} 60000 PERMITS 1000`;
+    await ask(...Array.from({ length: 900 }, (_, n) => acquire(n)));
+    const listings = vi.spyOn((leader.running as NodeRuntime).store, 'keys');
+    const first = await ask(...Array.from({ length: 90 }, (_, n) => acquire(900 + n)));
+    expect(listings.mock.calls.length).toBeLessThan(20);
+    const last = await ask(`RELEASE ${idOf(0)} s`, ...Array.from({ length: 50 }, (_, n) => acquire(990 + n)));
+    expect([first, last.slice(1)].map((replies) => replies.filter(Boolean).length)).toEqual([90, 11]);
   });
 
   it('keeps the order of waiters through a failover', async () => {
