@@ -9,7 +9,7 @@ Rows:
   1 to 7, table    the rows of the first table, or all of them
   cold             the first 1,500 SETs of one client and 15,000 HSETs of 50, on a new cluster in every round; the
                    first SETs on a new leader after a SIGKILL; each also relative to the fifth such run. etcd gets
-                   puts. Our nodes first idle for 10 s, as in all rows, and two more rows do without that
+                   puts. Our nodes first idle for 10 s, as in all rows, except in the last one
   steady           SET at 20 and 2,000 requests a second, on servers that have had no other load. Latency counts
                    from when a request was due
   snapshot         the same at 2,000 a second, while all three members write a snapshot of 1 GiB. etcd's come from

@@ -50,7 +50,6 @@ const rows: Readonly<Record<string, (fleet: Fleet, server: ServiceName) => Promi
   'new leader: 1,500 SETs, 1 client': afterFailover,
   'new cluster: 15,000 HSETs, 50 clients': (fleet, server) => onNewCluster(fleet, server, manyClients),
   'before the warm-up: 1,500 SETs, 1 client': (fleet, server) => atOnce(fleet, server, oneClient),
-  'before the warm-up: 15,000 HSETs, 50 clients': (fleet, server) => atOnce(fleet, server, manyClients),
 };
 
 export const cold: Scenario = {
