@@ -42,7 +42,8 @@ const passes = 150;
  */
 const firstPasses = 4;
 const maxMs = 60_000;
-const pollMs = 50;
+/** Heavy traffic must be noticed within its first requests, because a function keeps the budget of its first calls. */
+const pollMs = 20;
 const minMemoryBytes = 1_024 * MIB;
 /** Both ends of the scratch cluster's connections, its listeners and its logs. */
 const ownDescriptors = 64;
@@ -77,7 +78,7 @@ async function run(node: NodeRuntime): Promise<void> {
     for (await nextIteration(); ; await sleep(pollMs)) {
       if (signal.aborted || node.stopping) throw new Error(node.stopping ? 'the node stops' : 'its time is up');
       const level = traffic.measure();
-      setEager(level !== 'sparse');
+      if (level !== 'pending') setEager(level !== 'sparse');
       if (level === 'none') return;
     }
   };
@@ -97,7 +98,6 @@ async function run(node: NodeRuntime): Promise<void> {
 /** Never rejects. */
 export async function warmUp(node: NodeRuntime): Promise<void> {
   if (!canWarmUp(node.options)) return;
-  setEager(true);
   const text = await run(node).then(
     () => 'warmed up',
     (error: Error) => `the warm-up has ended early: ${error.message}`,
