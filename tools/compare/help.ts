@@ -12,8 +12,8 @@ Rows:
                    puts. Our nodes first idle for 10 s, as in all rows, except in the last one
   steady           SET at 20 and 2,000 requests a second, on servers that have had no other load. Latency counts
                    from when a request was due
-  snapshot         the same at 2,000 a second, while all three members write a snapshot of 1 GiB. etcd's come from
-                   etcdctl snapshot save (Debian: etcd-client). On a slow disk, each round takes several minutes
+  snapshot         the same at 2,000 a second, while all three members write a snapshot of 1 GiB. etcd has no
+                   column, because it writes no such snapshot in normal operation
   scripts          a script that increments one counter and sets a key named after it: alone, pipelined and from 50
                    clients; a script of 100,000 GETs; SET beside scripts
   queues           jobs of 100 bytes a second, with BullMQ on the leader, on Redis, and on its PostgreSQL back end

@@ -2,22 +2,18 @@
  * The latency of SET at a fixed rate, while all three members write a snapshot to the disk that has their logs.
  *
  * Our nodes take their first one when the log is a little larger than the data. The second would need twice the data
- * in new entries, so every round starts a new cluster. etcd writes none by itself, so `etcdctl` saves one from each
- * member.
+ * in new entries, so every round starts a new cluster.
  */
-import { execFile } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
-import { type Service, withDirectory } from '../../../src/bench/program.js';
+import type { Service } from '../../../src/bench/program.js';
 import { requestOf } from '../../../src/bench/protocols/protocol.js';
 import { Values } from '../../../src/bench/workload.js';
-import { formatAddress } from '../../../src/client/address.js';
-import type { Fleet, ServiceName } from '../fleet.js';
+import { type Fleet, type ServiceName, serviceNames } from '../fleet.js';
 import { figure } from '../text.js';
 import { measureAlternately, type Scenario } from './scenario.js';
-import { besideEtcd, latencyText, protocolFor, smallWrites, type Writes, writeAtRate, writeWhile } from './writers.js';
+import { latencyText, smallWrites, type Writes, writeAtRate, writeWhile } from './writers.js';
 
 const rate = 2_000;
 const clients = 100;
@@ -31,8 +27,8 @@ const logShare = 1.125;
 /** Room in the log for the writes before the snapshot. On a fast disk, each is padded to whole sectors by itself. */
 const leadBytes = ((rate * leadMs) / 1_000) * 1_024;
 
-function largeWrites(server: ServiceName, keys: number): Writes {
-  const protocol = protocolFor(server);
+function largeWrites(keys: number): Writes {
+  const protocol = 'line';
   const values = new Values(valueBytes, 12);
   let sent = 0;
   return {
@@ -57,24 +53,11 @@ async function causeSnapshots(service: Service, writes: Writes, begin: () => voi
   while (countFiles(service, '.snap') < service.targets.length) await sleep(pollMs);
 }
 
-async function saveEtcdSnapshots({ targets }: Service, begin: () => void): Promise<void> {
-  const save = (endpoint: string, file: string) =>
-    promisify(execFile)('etcdctl', ['--endpoints', endpoint, 'snapshot', 'save', file]).catch((error) => {
-      throw error.code === 'ENOENT'
-        ? new Error('etcdctl is not on the PATH (Debian: apt-get install etcd-client)')
-        : error;
-    });
-  await withDirectory((directory) => {
-    begin();
-    return Promise.all(targets.map((target, i) => save(formatAddress(target), join(directory, `${i}.db`))));
-  });
-}
-
 async function measureRound(fleet: Fleet, server: ServiceName, keys: number) {
-  await fleet.stopAllExcept(new Set(['etcd']));
+  await fleet.stopAllExcept(new Set());
   const flags = ['--snapshot-log-bytes', `${logShare * keys * valueBytes + leadBytes}`];
-  const service = server === 'etcd' ? (await fleet.get(server)).service : await fleet.withFlags(server, flags);
-  if (server !== 'etcd') await load(service, largeWrites(server, keys), (sent) => sent < keys);
+  const service = await fleet.withFlags(server, flags);
+  await load(service, largeWrites(keys), (sent) => sent < keys);
   let startedAt = 0;
   const figures = await writeAtRate(service.targets, clients, smallWrites(server, 'SET'), rate, async (measure) => {
     const begin = (): void => {
@@ -82,8 +65,7 @@ async function measureRound(fleet: Fleet, server: ServiceName, keys: number) {
       measure();
     };
     await sleep(leadMs);
-    if (server === 'etcd') await saveEtcdSnapshots(service, begin);
-    else await causeSnapshots(service, largeWrites(server, keys), begin);
+    await causeSnapshots(service, largeWrites(keys), begin);
   });
   return { ...figures, seconds: (performance.now() - startedAt) / 1_000 };
 }
@@ -91,12 +73,10 @@ async function measureRound(fleet: Fleet, server: ServiceName, keys: number) {
 export const snapshot: Scenario = {
   name: 'snapshot',
   title: `SET at ${figure(rate)} a second, during a snapshot`,
-  programs: ['etcd'],
+  programs: [],
   async measure(fleet, { rounds, snapshotMebibytes }) {
-    const sides = besideEtcd(fleet);
+    const sides = fleet.withBaseline(['three']).map((server) => ({ server, title: serviceNames[server] }));
     const keys = (snapshotMebibytes * 2 ** 20) / valueBytes;
-    if (sides.some(({ server }) => server === 'etcd'))
-      await load((await fleet.get('etcd')).service, largeWrites('etcd', keys), (sent) => sent < keys);
     const medians = await measureAlternately(sides, rounds, ({ server }) => measureRound(fleet, server, keys));
     return [
       [
