@@ -57,6 +57,18 @@ it.each([390, 1280])('finds the answer to a question, and opens it, at a width o
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
 });
 
+it.each([
+  ['compare and swap', 'faq.html#how-do-i-compare-and-swap-cas'],
+  ['failover time', 'faq.html#what-is-the-failover-time-when-the-leader-fails'],
+])('lists the answer first in a search for "%s"', async (question, answer) => {
+  const page = await browser.newPage();
+  page.setDefaultTimeout(hangMs);
+  await page.goto(url, { waitUntil: 'networkidle' });
+  await page.getByRole('button', { name: 'Search' }).click();
+  await page.getByRole('searchbox').fill(question);
+  expect(await page.locator('a.result').first().getAttribute('href')).toBe(`${base}docs/${answer}`);
+});
+
 it('has an API reference with the examples', async () => {
   const page = await browser.newPage();
   await page.goto(url);

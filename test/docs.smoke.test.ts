@@ -68,10 +68,10 @@ describe('the docs', () => {
     expect(calls.filter((name) => !exempt.includes(name) && !reference.includes(`# ${name}\n`))).toEqual([]);
   });
 
-  it('keep the README within 1,125 words, and the overview within 2,000', () => {
+  it('keep the README within 1,125 words, and the overview within 1,000', () => {
     const words = (page: string) => read(page).match(/\S+/g)!.length;
     expect(words('README.md')).toBeLessThanOrEqual(1_125);
-    expect(words('ARCHITECTURE.md')).toBeLessThanOrEqual(2_000);
+    expect(words('ARCHITECTURE.md')).toBeLessThanOrEqual(1_000);
   });
 
   it('have no table cell of more than 240 characters', () => {

@@ -36,11 +36,9 @@ describe('the docs', () => {
       peers: code('1=host:port,2=host:port,…'),
       addresses: code('host:port,…'),
       prefixes: `${code('pages/,api/')}, or ${code('*')} for all keys`,
-      switch: 'in the environment 1, true or yes',
     };
     const valuesOf = (row: OptionRow): string => {
       if ('bounds' in row) return row.bounds.map((bound) => shown(row, bound)).join(' to ');
-      if (row.type === 'switch' && row.env === false) return '';
       return row.type === 'choice' ? row.choices.join(', ') : (examples[row.type] ?? '');
     };
     const rows = flagRows(optionTable)
