@@ -36,7 +36,6 @@ interface StoredSession {
   cookie?: CookieData;
 }
 
-/** Unlike the codec of `db.space`, this one does not warn about the Date in each cookie. */
 const codec = jsonCodec<StoredSession>();
 const dayMs = 86_400_000;
 const pageSessions = 200;
