@@ -207,10 +207,10 @@ describe('prepare', () => {
   it('never leaves an outdated bundle for the program to start', async () => {
     const folder = project();
     const hasBundle = () => existsSync(join(folder, 'dist/bundle/cli-start.js'));
-    await prepare(folder, '--package');
+    await prepare(folder, '--tools');
     expect(hasBundle()).toBe(true);
     appendFileSync(join(folder, 'src/cli/main.ts'), '// changed\n');
-    await prepare(folder, '--tools');
+    await prepare(folder, '--runtime');
     expect(hasBundle()).toBe(false);
     await prepare(folder, '--package');
     rmSync(join(folder, 'dist/cli/main.js'));
