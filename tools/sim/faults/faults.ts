@@ -9,6 +9,7 @@ import { memberFaults } from './members.js';
 import { networkFaults } from './network.js';
 import { outageFaults } from './outages.js';
 import { processFaults } from './process.js';
+import { shortTerms } from './short-terms.js';
 import { slowMemberFaults } from './slow-members.js';
 import { snapshotFaults } from './snapshots.js';
 
@@ -24,7 +25,7 @@ export const faultKinds: readonly FaultKind[] = [
 ];
 
 export function faultKind(name: string): FaultKind {
-  const kind = [...faultKinds, ...slowMemberFaults, ...outageFaults].find((each) => each.name === name);
+  const kind = [...faultKinds, ...slowMemberFaults, ...outageFaults, shortTerms].find((each) => each.name === name);
   if (kind === undefined) throw new Error(`there is no fault ${name}`);
   return kind;
 }
