@@ -9,7 +9,7 @@ import { bothDirections, cut } from './network.js';
 
 const name = 'short terms';
 
-const commitOf = (node: SimNode): number => node.running?.replica.consensus.raft?.commit ?? 0;
+const commitOf = (node: SimNode): number => Number(node.running?.metrics()?.distributed_commit_index ?? 0);
 
 function endTermsEarly(stage: Stage): Heal | undefined {
   const first = stage.nodes.find((node) => stage.leads(node));
