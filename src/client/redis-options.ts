@@ -6,7 +6,7 @@ import type { checkServerIdentity } from 'node:tls';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { argumentError, checkNames } from './db/arguments.js';
 import { type Addresses, type ConnectOptions, resolveCluster } from './db/connect.js';
-import { resendsAfterClose } from './ioredis-resubscription.js';
+import { unansweredOption } from './ioredis-unanswered.js';
 import { loginOf } from './login.js';
 import { identityCheck, pemTexts, type TlsOptions } from './tls.js';
 
@@ -68,12 +68,7 @@ type NodeRedisSettings = {
 const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database'];
 /** Reconnects quickly for as long as a failover takes, then slowly, because BullMQ reports each failed attempt. */
 const reconnectMs = (attempt = 0): number => (attempt <= 50 ? 100 : 1_000);
-
-type LiveOptions = { maxRetriesPerRequest: unknown; commandTimeout: unknown };
-
-/** ioredis calls a retry strategy on the options of its connection. Only version 6 has the option `protocol`. */
-const optionsOfVersion5 = (options: unknown): LiveOptions | undefined =>
-  options && !('protocol' in (options as object)) ? (options as LiveOptions) : undefined;
+const backoffMs = (attempt = 0): number => Math.min(25 * 2 ** attempt, 2_000);
 
 /**
  * By default, ioredis hears nothing from a restarted sentinel for a minute. Version 5 keeps that delay, because it does
@@ -81,26 +76,11 @@ const optionsOfVersion5 = (options: unknown): LiveOptions | undefined =>
  * likeliest to be slow, or to be left in a failover. For the same reason, that command gets no timeout.
  */
 function resubscribeMs(this: unknown, attempt = 0): number {
-  const options = optionsOfVersion5(this);
-  if (!options) return attempt <= 60 ? 1_000 : 10_000;
+  // ioredis calls a retry strategy on the options of its connection. Only version 6 has the option `protocol`.
+  const options = this as { commandTimeout: unknown } | undefined;
+  if (!options || 'protocol' in options) return attempt <= 60 ? 1_000 : 10_000;
   options.commandTimeout = undefined;
   return 60_000;
-}
-
-/**
- * A retry strategy that rejects unanswered commands. ioredis 5 never settles a command that has lost its connection and
- * is not resent. A `commandTimeout` would, but it also abandons a waiting BLPOP, whose element is then lost. After
- * this function, it rejects all commands if `maxRetriesPerRequest` is 0. Version 6 needs no help.
- */
-function rejectUnanswered(this: unknown, attempt = 0): number {
-  const options = optionsOfVersion5(this);
-  const resends = this ? resendsAfterClose(this) : false;
-  if (attempt === 1 && options && !resends) {
-    const configuredRetries = options.maxRetriesPerRequest;
-    options.maxRetriesPerRequest = 0;
-    void Promise.resolve().then(() => (options.maxRetriesPerRequest = configuredRetries));
-  }
-  return Math.min(25 * 2 ** attempt, 2_000);
 }
 
 /** The options for `new Redis(…)` of ioredis, or for the `connection` of BullMQ. `addresses`: as for `connect`. */
@@ -117,7 +97,7 @@ export function ioredisOptions(addresses?: Addresses, options: IoredisClientOpti
     sentinelCommandTimeout: 1_000,
     sentinelReconnectStrategy: resubscribeMs,
     ...(queue && { retryStrategy: reconnectMs, sentinelRetryStrategy: reconnectMs, maxRetriesPerRequest: null }),
-    ...(!queue && { autoResendUnfulfilledCommands: false, retryStrategy: rejectUnanswered }),
+    ...(!queue && { autoResendUnfulfilledCommands: false, retryStrategy: backoffMs, ...unansweredOption() }),
     ...(tls && { tls, sentinelTLS: tls, enableTLSForSentinelMode: true }),
     ...(login && { ...login, sentinelUsername: login.username, sentinelPassword: login.password }),
   };

@@ -1,4 +1,5 @@
 /** `ioredisOptions` and `nodeRedisOptions`. test/redis/failover runs them against failing leaders. */
+import { EventEmitter, once } from 'node:events';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ioredisOptions, nodeRedisOptions } from '../../src/client/client.js';
 
@@ -39,13 +40,20 @@ it('with `queue: true`, reconnects more slowly after five seconds, and never giv
     expect([undefined, 1, 50, 51, 1e6].map(delayMs)).toEqual([100, 100, 100, 1_000, 1_000]);
 });
 
-it("makes ioredis 5 reject pending commands only at the first reconnect, then restores the user's maxRetriesPerRequest", async () => {
-  const options = { ...ioredisOptions('a:1'), maxRetriesPerRequest: 7 };
-  options.retryStrategy!(1);
-  expect(options.maxRetriesPerRequest).toBe(0);
-  await Promise.resolve();
-  options.retryStrategy!(2);
-  expect(options.maxRetriesPerRequest).toBe(7);
+it('hooks the construction of emitters only once, and leaves those of others alone', () => {
+  ioredisOptions('a:1');
+  const hook = Reflect.get(EventEmitter, 'init');
+  ioredisOptions('a:1');
+  expect(Reflect.get(EventEmitter, 'init')).toBe(hook);
+  class Other extends EventEmitter {
+    readonly #options = { name: 'other' };
+    get options() {
+      return this.#options;
+    }
+  }
+  const other = new Other({ captureRejections: true });
+  other.on('event', () => Promise.reject(new Error(other.options.name))).emit('event');
+  return expect(once(other, 'error')).resolves.toEqual([new Error('other')]);
 });
 
 it('reads the environment only if no addresses are given', () => {

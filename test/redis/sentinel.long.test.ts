@@ -11,6 +11,7 @@ import { expectFailover, faults, javaScript, program, started } from './failover
 import { newestVersion } from './server.js';
 
 const run = promisify(execFile);
+const aborted = 'Command aborted due to connection close';
 let cluster: Cluster;
 
 beforeAll(async () => void (await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root })));
@@ -65,8 +66,8 @@ describe('one node', () => {
     ];
     const failed = expect.not.stringMatching(/^resent$/);
     expect(JSON.parse(stdout)).toEqual({
-      'ioredis redis': [...refused, 'Command aborted due to connection close'],
-      'ioredis-5 redis': [...refused, expect.stringContaining('max retries per request')],
+      'ioredis redis': [...refused, aborted],
+      'ioredis-5 redis': [...refused, aborted],
       'ioredis-5 one': [...refused, failed],
       'ioredis cluster': [...resent, failed],
       'redis sentinel': [...refused, failed],
@@ -76,16 +77,25 @@ describe('one node', () => {
     });
   });
 
-  it.each([
-    ['ioredis-5', 'announcement'],
-    ['ioredis-5', 'reset'],
-    ['ioredis', 'announcement'],
-    ['ioredis', 'reset'],
-    ['ioredis-5', 'write'],
-    ['ioredis', 'write'],
-  ])('a subscriber of %s stays subscribed, and sends no write twice, if its reconnection meets the %s', async (...args) => {
-    const step = started(process.execPath, ['test/redis/failover/resubscribe.mjs', ...args], cluster.nodes);
-    expect(await step('run')).toEqual({ isInterrupted: true, heard: 'hello' });
+  describe.each(['ioredis-5', 'ioredis'])('a subscriber of %s whose connection breaks', (version) => {
+    it.each([
+      ['an announcement', 'nothing', ['n*', 'news']],
+      ['an announcement, without retries', 'nothing', ['n*', 'news']],
+      ['a reset', 'nothing', ['n*', 'news']],
+      ['no retries and no ready check', 'nothing', ['n*', 'news']],
+      ['a reset, with a waiting PING', aborted, ['n*', 'news']],
+      ['a reset, with a waiting SUBSCRIBE', '3', ['more', 'n*', 'news']],
+      ['a reset, with a waiting UNSUBSCRIBE', '1', ['n*']],
+      ['a reset in the handshake, with a waiting SUBSCRIBE', '3', ['more', 'n*', 'news']],
+      ['a later UNSUBSCRIBE', '1', ['n*']],
+      ['half of the replies to a SUBSCRIBE', '3', ['more', 'n*', 'news']],
+      ['an unanswered write', `${aborted}; counted 1`, ['news']],
+      ['the end of the client', 'Connection is closed.', []],
+    ])('has the right subscriptions, and sends no write twice, after %s', async (name, outcome, heard) => {
+      const args = ['test/redis/failover/resubscribe.mjs', version, name, String(cluster.node(1).port)];
+      const { stdout } = await run(process.execPath, args, { cwd: root, timeout: 60_000 });
+      expect(JSON.parse(stdout)).toEqual({ outcome, heard });
+    });
   });
 
   it('the documented client settings work for a script that reaches its time limit, an idle subscriber and redis-py', async () => {

@@ -1,51 +1,105 @@
 /**
- * Interrupts the reconnection of a subscriber with `ioredisOptions`:
- * `node resubscribe.mjs VERSION INTERRUPTION PORT`. It is a program of its own, because ioredis 5 can end it with an
- * unhandled rejection.
+ * Breaks the connections of clients with `ioredisOptions` at awkward moments: `node resubscribe.mjs VERSION CASE PORT`.
+ * It is a program of its own, because ioredis 5 can end it with an unhandled rejection.
  */
-import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { run } from './snippets.mjs';
 
-const [version, interruption, port] = process.argv.slice(2);
-const open = (name) => run('docs/reference/redis.md', name, { ports: [port], version });
-const [publisher, subscriber] = [await open('redis'), (await open('redis')).duplicate()];
-const result = { isInterrupted: false, heard: undefined };
-subscriber.on('error', () => {}).on('message', (_, text) => (result.heard = text));
-await subscriber.subscribe('news');
+const [version, name, port] = process.argv.slice(2);
+const open = () => run('docs/reference/redis.md', 'redis', { ports: [port], version });
+const [publisher, original] = [await open(), await open()];
+const overrides = {
+  'no retries and no ready check': { maxRetriesPerRequest: 0, enableReadyCheck: false },
+  'an announcement, without retries': { maxRetriesPerRequest: 0 },
+};
+const subscriber = original.duplicate(overrides[name]).on('error', () => {});
+const heard = new Set();
+subscriber.on('message', (channel) => heard.add(channel)).on('pmessage', (pattern) => heard.add(pattern));
 
-/** Calls `interrupt` directly after the next command of this name. */
-function after(method, interrupt) {
-  subscriber[method] = (...args) => {
-    delete subscriber[method];
-    const reply = subscriber[method](...args);
-    interrupt();
-    result.isInterrupted = true;
-    return reply;
-  };
-}
-
+const next = (event) => new Promise((resolve) => subscriber.once(event, resolve));
+const outcomeOf = (reply) => reply.then(String, (error) => error.message);
+const reset = () => subscriber.stream.destroy();
 // INFO ends the handshake. On `+switch-master`, the failover detector half-closes the connection, so the reply arrives.
-if (interruption === 'announcement') after('info', () => subscriber.connector.failoverDetector.disconnect());
-else if (interruption === 'reset') after('subscribe', () => subscriber.stream.destroy());
-else {
-  // The connection breaks when it has resubscribed, and a write is unanswered. That must not be sent again.
-  await publisher.del('count');
-  subscriber.once('ready', async () => {
-    await subscriber.ping();
-    await subscriber.unsubscribe();
-    subscriber.stream.pause();
-    const write = subscriber.incr('count').then(String, () => 'rejected');
-    while (!(await publisher.get('count'))) await sleep(10);
-    subscriber.stream.destroy();
-    result.isInterrupted = (await write) === 'rejected' && (await publisher.get('count')) === '1';
-    await subscriber.subscribe('news');
+const announce = () => subscriber.connector.failoverDetector.disconnect();
+
+/** Calls `interrupt` when the next command of this name has been sent, and resolves when the connection has closed. */
+function after(method, interrupt) {
+  return new Promise((resolve) => {
+    subscriber[method] = (...args) => {
+      delete subscriber[method];
+      process.nextTick(interrupt);
+      resolve(next('close'));
+      return subscriber[method](...args);
+    };
   });
 }
-subscriber.stream.destroy();
-await once(subscriber, 'close');
-while (interruption === 'write' && !result.isInterrupted && performance.now() < 30_000) await sleep(50);
-for (const since = performance.now(); !result.heard && performance.now() - since < 30_000; await sleep(50))
-  await publisher.publish('news', 'hello');
-console.log(JSON.stringify(result));
+
+/** Breaks the connection, and the next one after `method`. Returns the outcome of what `meanwhile` sends in between. */
+async function twice(method, interrupt, meanwhile = async () => 'nothing') {
+  reset();
+  await next('close');
+  const outcome = outcomeOf(meanwhile());
+  await after(method, interrupt);
+  return outcome;
+}
+
+/** Breaks the connection when a write has been executed, and its reply is still unread. */
+async function unansweredWrite() {
+  await publisher.del('count');
+  subscriber.stream.pause();
+  const write = outcomeOf(subscriber.incr('count'));
+  const subscribed = subscriber.subscribe('news');
+  while (!(await publisher.get('count'))) await sleep(10);
+  reset();
+  await subscribed;
+  return `${await write}; counted ${await publisher.get('count')}`;
+}
+
+const cases = {
+  'an announcement': () => twice('info', announce),
+  'an announcement, without retries': () => twice('info', announce),
+  'a reset': () => twice('subscribe', reset),
+  'no retries and no ready check': () => twice('subscribe', reset),
+  'a reset, with a waiting PING': () => twice('subscribe', reset, () => subscriber.ping()),
+  'a reset, with a waiting SUBSCRIBE': () => twice('subscribe', reset, () => subscriber.subscribe('more')),
+  'a reset, with a waiting UNSUBSCRIBE': () => twice('subscribe', reset, () => subscriber.unsubscribe('news')),
+  'a reset in the handshake, with a waiting SUBSCRIBE': () => twice('info', reset, () => subscriber.subscribe('more')),
+  async 'a later UNSUBSCRIBE'() {
+    await twice('subscribe', reset);
+    return outcomeOf(subscriber.unsubscribe('news'));
+  },
+  async 'half of the replies to a SUBSCRIBE'() {
+    const { stream } = subscriber;
+    stream.pause();
+    const reply = outcomeOf(subscriber.subscribe('news', 'more'));
+    const kind = subscriber.condition.protocol === 3 ? '>' : '*';
+    stream.emit('data', Buffer.from(`${kind}3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:2\r\n`));
+    reset();
+    return reply;
+  },
+  async 'an unanswered write'() {
+    await twice('subscribe', reset);
+    await Promise.all([subscriber.unsubscribe('news'), subscriber.punsubscribe('n*')]);
+    return unansweredWrite();
+  },
+  async 'the end of the client'() {
+    await twice('subscribe', () => {
+      reset();
+      subscriber.disconnect();
+    });
+    return outcomeOf(subscriber.ping());
+  },
+};
+
+await subscriber.subscribe('news');
+await subscriber.psubscribe('n*');
+const outcome = await cases[name]();
+if (subscriber.status !== 'end') {
+  if (subscriber.status !== 'ready') await next('ready');
+  // Replies and messages arrive in order, so nothing is on its way after the last one.
+  await subscriber.subscribe('last');
+  for (const channel of ['news', 'more', 'last']) await publisher.publish(channel, 'hello');
+  while (!heard.delete('last')) await sleep(10);
+}
+console.log(JSON.stringify({ outcome, heard: [...heard].sort() }));
 process.exit(0);
