@@ -49,7 +49,8 @@ export class Lists {
     this.#context = context;
   }
 
-  start({ clients }: Plan): void {
+  start({ clients, hasLongValues }: Plan): void {
+    if (hasLongValues) this.#values = 1e14;
     for (let id = 0; id <= clients; id++) {
       startWorker(this.#context, (client, done) => {
         const dice = this.#context.random.float();

@@ -17,7 +17,7 @@ import { countdown, countReply, outcomeOf, startWorker, textOf, type WorkloadCon
 const pipeliningClients = 2;
 const maxPipeline = 5;
 const maxSendings = 4;
-/** A session keeps replies up to this length. */
+/** A session keeps replies up to this length. The leader repeats a longer one from its log. */
 const keptReplyBytes = 1_024;
 
 /**
@@ -91,6 +91,7 @@ export class Scripts {
     'watch conflicts': 0,
     scripts: 0,
     'scripts sent again': 0,
+    'long replies repeated': 0,
     'scripts led by the store in JavaScript': 0,
   };
   readonly #context: WorkloadContext;
@@ -294,8 +295,9 @@ export class Scripts {
     if (outcome !== 'acknowledged') return;
     const first = script.answer?.reply;
     if (first === undefined) this.#count('scripts');
-    else if (first !== reply || first.length > keptReplyBytes)
+    else if (first !== reply)
       throw new Violation('exactly once', `a script was answered ${first}, and when it was sent again ${reply}`);
+    else if (first.length > keptReplyBytes) this.counts['long replies repeated']++;
     script.answer ??= { reply: reply!, at: this.#now };
   }
 
