@@ -357,13 +357,20 @@ function endTests(make: MakeHarness): void {
     expect(h.store.stats().transactions).toBe(1);
     h.store.rollBackIdle(1_001);
     expect(h.store.stats().transactions).toBe(0);
-    expect(h.send(t, 'GET a\nSET a 3\nKEYS\nCOUNT\nBEGIN\nSET a\nfoo\nPING\nSTATUS\nHELP ROLLBACK\n')).toBe(
-      expired.repeat(5) +
+    expect(h.send(t, 'GET a\nSET a 3\nKEYS\nCOUNT\nSET a\nfoo\nPING\nSTATUS\nHELP ROLLBACK\n')).toBe(
+      expired.repeat(4) +
         'ERR syntax usage: SET key value [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]\n' +
         'ERR syntax unknown command "foo"; HELP lists the commands\n' +
         'PONG\nCONTROL 14\n["ROLLBACK","Discards the transaction.","Replies: OK"]\n',
     );
     expect(h.send(t, 'COMMIT\nGET a\nCOMMIT\n')).toBe(`${expired}"1"\nERR no-transaction "COMMIT" without BEGIN\n`);
+  });
+
+  test('BEGIN after a timed-out transaction begins a new one, even if the old one had failed', () => {
+    const { h, t } = pair(make);
+    h.send(t, 'SET old 1\nfoo\n');
+    h.store.rollBackIdle(1_000_000);
+    expect(h.send(t, 'GET a\nBEGIN\nSET new 1\nCOMMIT\nMGET old new\n')).toBe(`${expired}OK\nOK\nOK\n[null,"1"]\n`);
   });
 
   test('ROLLBACK of a timed-out transaction replies OK', () => {

@@ -91,7 +91,7 @@ export function dropFailure(c: Connection): void {
  * was refused, so that no refusal can let the next commands run on their own.
  */
 export function noteBegin(c: Connection): void {
-  if (c.txn != null || (c.flags & Flag.EXPIRED) != 0) return;
+  if (c.txn != null) return;
   dropFailure(c);
   c.flags |= Flag.EXPIRED | Flag.NOT_BEGUN;
 }

@@ -266,7 +266,8 @@ export class Front {
 
   /** Until a BEGIN has succeeded, it counts as refused, so that no refusal lets the next commands run on their own. */
   private noteBegin(connection: Connection): void {
-    if (connection.transaction !== undefined) return;
+    if (connection.transaction?.expired === false) return;
+    this.endTransaction(connection);
     connection.isBeginRefused = true;
     connection.failure = undefined;
   }
@@ -319,6 +320,7 @@ export class Front {
     if (!argumentsFit(command, args)) return this.replyConstant(connection, usageError(command));
     if (command.name === 'SEQ') return this.dispatchSequenced(connection, command);
     if (command.kernelOnly) return this.replyConstant(connection, texts.arg('kernelOnly', command.name));
+    if (command.name === 'BEGIN') this.noteBegin(connection);
     const { transaction } = connection;
     if (transaction !== undefined) return this.dispatchInTransaction(connection, transaction, command);
     if (connection.isBeginRefused && !allowedWhenRefused.has(command.name))
