@@ -35,6 +35,13 @@ it('the documented redis-cli --pipe stores a file of inline commands', async () 
   expect((await exchange(cluster.node(1).port, ['MGET b piped\n'])).text).toBe('["x y","5000"]\n');
 });
 
+it('redis-cli --pipe without the prefix stores no single quotes, and shows the remedy', async () => {
+  const { port } = cluster.node(1);
+  const command = `echo "RPUSH q 'two words'" | redis-cli -p ${port} --pipe 2>&1 || true`;
+  expect((await promisify(execFile)('sh', ['-c', command])).stdout).toContain("(printf '*0\\r\\n'; cat FILE)");
+  expect((await exchange(port, ['LLEN q\n'])).text).toBe('(integer) 0\n');
+});
+
 it('the documented redis-benchmark runs to its end', async () => {
   const printed = await runDocumented(/^redis-benchmark .*$/m, ' -n 100 --csv');
   expect(printed.match(/(?<=^")[A-Z_]+/gm)).toEqual(['PING_MBULK', 'SET', 'GET', 'INCR', 'MSET']);

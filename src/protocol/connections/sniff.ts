@@ -165,3 +165,13 @@ function sniffVersion(bytes: Uint8Array): DetectedProtocol {
 function classifyLongLine(method: string): DetectedProtocol {
   return lineCommands.some((command) => command.name === method) ? line : http;
 }
+
+/**
+ * The parts in single quotes of these lines. They are words with quotes in the line protocol, and one word without
+ * them in Redis' inline commands.
+ */
+export const singleQuotedIn = (lines: string): string[] =>
+  Array.from(lines.matchAll(/"(?:[^"\\\n]|\\.)*"?|[ \t]('[^'\n]*')(?=\s)/g), (found) => found[1] ?? []).flat();
+
+/** `redis-cli --pipe` sends this after its input. Nothing earlier tells it from a client of the line protocol. */
+export const PIPE_TRAILER = '\r\n*2\r\n$4\r\nECHO\r\n';
