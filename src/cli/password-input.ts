@@ -1,8 +1,9 @@
 /** Reads a password from standard input: from a terminal, which does not show it, or from a pipe. */
-import { createInterface } from 'node:readline';
+import { createInterface, type Key } from 'node:readline';
 import { Writable } from 'node:stream';
 import { asUtf8, BadText, decodeText } from '../base/text.js';
 import { CliError, printNotice } from '../terminal/report.js';
+import { eraseIfDumb } from './dumb-terminal.js';
 
 /** Far more than any password has. Input without an end must not fill the memory. */
 const maxPasswordChars = 16_384;
@@ -60,14 +61,15 @@ export function askSecrets(questions: readonly string[]): Promise<readonly strin
       resolve(answers);
       lines.close();
     });
-    const checkLength = (): void => {
+    const onKey = (_text: string, key: Key): void => {
+      eraseIfDumb(lines, key);
       if (lines.line.length <= maxPasswordChars) return;
       reject(tooLong());
       lines.close();
     };
-    process.stdin.on('keypress', checkLength);
+    process.stdin.on('keypress', onKey);
     lines.once('close', () => {
-      process.stdin.off('keypress', checkLength);
+      process.stdin.off('keypress', onKey);
       say('\n');
       reject(noPassword());
     });

@@ -9,6 +9,7 @@ async function place() {
   const cwd = temporaryDirectory();
   onTestFinished(() => removeDirectory(cwd));
   const port = `${await freePort()}`;
+  const logs: string[] = [];
   const start = async (env: Record<string, string>, args: readonly string[] = ['--port', port]) => {
     const run = new Program(args, { cwd, env: { ...env, DISTRIBUTED_LOG_LEVEL: 'info' } });
     await until(
@@ -17,11 +18,12 @@ async function place() {
       () => run.exit !== undefined || run.stderr.includes('leader of term'),
     );
     const outcome = run.exit ? `${run.exit.code} ${run.stderr}` : 'ready';
+    logs.push(run.stderr);
     run.signal('SIGTERM');
     await run.exited;
     return outcome;
   };
-  return { cwd, port, start };
+  return { cwd, port, start, logs };
 }
 
 it.each([
@@ -81,7 +83,7 @@ it('the variables of Kubernetes, of clients and of other programs do not stop a 
 });
 
 it('up refuses the same mistakes, and runs beside a single node', async () => {
-  const { cwd, port, start } = await place();
+  const { cwd, port, start, logs } = await place();
   const up = ['up', '--ports', port];
   expect(await start({ DISTRIBUTED_DATA_DIR: '' }, up)).toMatch(/^2 .*DISTRIBUTED_DATA_DIR is empty/);
   expect(await start({ DISTRIBUTED_DATADIR: 'vol' }, up)).toMatch(/^1 .*rename it to DISTRIBUTED_DATA_DIR/);
@@ -91,6 +93,9 @@ it('up refuses the same mistakes, and runs beside a single node', async () => {
   expect(await start({ DISTRIBUTED_DATA_DIR: '' }, up)).toMatch(/^2 .*the data is in data.up: unset/);
   expect(await start({}, [...up, '--data-dir=data'])).toMatch(/^2 .*to use it, pass --data-dir data.up;/);
   expect(await start({})).toBe('ready');
+  expect(logs.at(-1)).toMatch(/starts empty, in .*node-1; the data of "npm start" is in .*data.up,/);
+  await start({});
+  expect(logs.at(-1)).not.toContain('starts empty');
 });
 
 it.each([

@@ -51,10 +51,7 @@ describe('a script', () => {
     ['DEL tmp #\u00a0but not users', '"#"'],
     ['SUBSCRIBE news # and more', '"#"'],
     ['SORT tmp STORE #', '"#"'],
-    ["SET a 'hello'", 'double quotes'],
     ["SET caf\u00e9 'hello\nFLUSHALL\n'", 'double quotes'],
-    ['RPUSH a {"b": 1}', 'double quotes'],
-    ['MSET a [1, 2] b', 'double quotes'],
     ['SET a [\nFLUSHALL\n]', 'double quotes'],
     ['SET a "one\nFLUSHALL\n"', 'double quotes'],
     ['DEL a\rGET users', 'LF'],
@@ -65,8 +62,8 @@ describe('a script', () => {
     await expectUnchanged();
   });
 
-  it('refuses a single quote in a line that is not UTF-8', async () => {
-    expect((await pipe(latin1("SET a 'caf\xe9'\n"))).code).toBe(1);
+  it('refuses an open single quote in a line that is not UTF-8', async () => {
+    expect((await pipe(latin1("SET a 'caf\xe9\n"))).code).toBe(1);
     await expectUnchanged();
   });
 

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { resemblesBegin } from '../../src/cli/shell/transaction.js';
+import { intendedKindOf } from '../../src/cli/shell/transaction.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
 import { fakeNode, ScriptRun } from './script-run.js';
 
@@ -35,7 +35,7 @@ describe('a script whose BEGIN is refused', () => {
     expect([...map.keys()]).toEqual(['b']);
   });
 
-  it.each(['BEGIN;', 'BEGN', 'MULTI;', "'BEGIN'", 'START TRANSACTION;'])('ends at %s', async (begin) => {
+  it.each(['BEGIN;', 'BEGN', 'MULTI;', 'START TRANSACTION;'])('ends at %s', async (begin) => {
     const { node, map } = await fakeNode();
     const run = new ScriptRun(node);
     expect(await run.end(`${begin}\nSET a 1\nROLLBACK\nSET b 2\n`)).toBe(1);
@@ -59,12 +59,10 @@ describe('a script whose BEGIN is refused', () => {
 });
 
 it.each([
-  ...['BEGN', 'bgein', 'BEG', 'MUTLI', 'START TRANSACTION;', 'strat transaction', 'TXN'].map(
-    (line) => [line, true] as const,
-  ),
-  ...['STATS', 'LOGIN ada', 'SETT a 1'].map((line) => [line, false] as const),
+  ...['BEGN', 'bgein', 'MUTLI', 'START TRANSACTION;'].map((line) => [line, true] as const),
+  ...['STATS', 'LOGIN', 'LOGIN ada', 'start node 4', 'start', 'TX', 'SETT a 1'].map((line) => [line, false] as const),
 ])('whether %s counts as a mistyped BEGIN: %s', (line, isBegin) => {
-  expect(resemblesBegin(Buffer.from(line))).toBe(isBegin);
+  expect(intendedKindOf(Buffer.from(line)) === 'begin').toBe(isBegin);
 });
 
 it('at the prompt, commands after a refused BEGIN do not run until ROLLBACK', async () => {

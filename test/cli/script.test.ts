@@ -28,14 +28,26 @@ describe('a line of a script', () => {
   });
 
   it.each([
-    ["SET a 'b'", /^ERR .* single quote/],
-    ['SET a\t{"b": 1}', /^ERR .* a value with blanks/],
+    ["SET a 'b", /^ERR syntax ' is not closed/],
+    ["SET a 'b' # c", /^ERR syntax a comment/],
+    ['SET a \'b "c\'\rDEL "d"', /^ERR syntax a CR without LF/],
     ['SET "a" “b”', /^line 1: “ is part of the value/],
     ['SET a [1,', /^ERR syntax \[ is not closed/],
     ['SET a "open \'b', /^ERR syntax " is not closed/],
     ['DEL a\rDEL b', /^ERR syntax a CR without LF/],
   ])('is refused, or sent with a warning: %s', (line, told) => {
     expect(toldOf(line)).toEqual([expect.stringMatching(told)]);
+  });
+
+  it.each([
+    ["SET a 'x y'\r", 'SET a "x y"'],
+    ["RPUSH q 'a # b' 'it'\\''s' O'Brien", 'RPUSH q "a # b" "it\'s" O\'Brien'],
+    ['SET a {"b": 1}', 'SET a "{\\"b\\": 1}"'],
+    ["SET a 'caf\xe9 \xff'", 'SET a "caf\xe9 \xff"'],
+    ["SET a 'caf\xc3\xa9 \xc3\xa0'", 'SET a "caf\xc3\xa9 \xc3\xa0"'],
+  ])('is read as at the prompt, and keeps its bytes: %j', (line, sent) => {
+    const command = new Script(() => {}).command(Buffer.from(line, 'latin1'))!;
+    expect([command.refusal, command.line.toString('latin1')]).toEqual([undefined, sent]);
   });
 
   it('line numbers in warnings count blank lines and comments', () => {

@@ -60,7 +60,6 @@ describe('a typed line', () => {
   ])('is sent unchanged if the protocol reads it in the same way: %s', (line) => {
     const typed = new InputConverter();
     expect(typed.add(line)).toBe(line);
-    expect(typed.firstAmbiguousOpener).toBeUndefined();
     expect(typed.curly).toBeUndefined();
   });
 

@@ -68,6 +68,7 @@ import { replyTimeoutFor, watchReplyTimeout } from '../../client/reply-timeout.j
 import { leavesOutcomeUnknown } from '../../client/sequences.js';
 import { messages } from '../../protocol/commands.js';
 import { reasonOf, visible } from '../../terminal/report.js';
+import { helpRefusal } from './help.js';
 import { multiNote, resolveAlias } from './multi.js';
 import { Sequencer } from './sequencer.js';
 import { commitRefusal, intendedKindOf } from './transaction.js';
@@ -218,10 +219,8 @@ export class ClusterClient {
       this.#handlers.note(multiNote);
     }
     const kind = intendedKindOf(line);
-    if (kind === 'constant' && asksForRaw(line)) {
-      this.refuse(noRawReplies, line);
-      return;
-    }
+    const refusal = kind !== 'constant' ? undefined : asksForRaw(line) ? noRawReplies : helpRefusal(line);
+    if (refusal !== undefined) return void this.refuse(refusal, line);
     this.#items.push({
       line,
       kind,
@@ -495,8 +494,8 @@ export class ClusterClient {
     if (kind === 'commit' || kind === 'rollback') {
       this.inTransaction = false;
       if (isMalformedEnd(item)) this.#abortReply = malformedCommit;
-    } else if (this.inTransaction) {
-      if (isErrorReply(reply)) this.#failedLine ??= line;
+    } else if (this.inTransaction && isErrorReply(reply)) {
+      if (!isRefused || nameOf(line.toString('latin1', 0, headBytes)) !== 'HELP') this.#failedLine ??= line;
     } else if (kind === 'begin' && (answer === undefined || isRefused)) {
       this.#failedLine = undefined;
       this.inTransaction = reply === 'OK';

@@ -12,6 +12,7 @@ import { createInterface, type Interface, type Key } from 'node:readline';
 import type { ReadStream, WriteStream } from 'node:tty';
 import { padded, widest, widthOf } from '../display/layout.js';
 import { coloured } from '../display/style.js';
+import { eraseIfDumb, isDumb } from '../dumb-terminal.js';
 import type { Completions } from './completion.js';
 import { bracketedPasteOff, bracketedPasteOn, PasteFilter } from './paste.js';
 import { HistorySearch } from './search.js';
@@ -35,7 +36,6 @@ const eraseLine = '\x1b[K';
 const eraseBelow = '\x1b[J';
 /** Control characters other than the tab. On the screen, they would control the terminal. */
 const controls = /[^\P{Cc}\t]/gu;
-const isDumb = (): boolean => process.env.TERM === 'dumb';
 
 export class LineEditor {
   /** The history of the arrow keys and of Ctrl-R, newest first. Readline adds to this array. */
@@ -200,6 +200,7 @@ export class LineEditor {
       this.#setLine(line.slice(0, cursor) + text + line.slice(cursor), cursor + text.length);
       if (this.#isPrompting) this.#readline.prompt(true);
     } else this.#readlineKeyHandler(text, key);
+    if (isDumb()) this.#output.write(eraseIfDumb(this.#readline, key));
   }
 
   #showFinalPrompt(): void {

@@ -5,6 +5,7 @@ import { redisCommands } from '../../protocol/redis-commands.js';
 import { printable } from '../../terminal/report.js';
 import { hangingIndent, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
 import { aliases } from './multi.js';
+import { argsOf, nameOf } from './typed.js';
 
 /** Maps each help family to its Redis command groups and extra commands. No family is named like a command. */
 const families: Readonly<Record<string, string>> = {
@@ -49,7 +50,7 @@ const membersOf = (family: string): CommandSummary[] => [
 
 const footer =
   'HELP SET explains a command, HELP hashes a family. Tab completes commands and keys, Ctrl-R searches the history, ' +
-  'clear clears the screen.';
+  'exit leaves, clear clears the screen.';
 
 const aboutTransactions = [
   'A transaction takes the commands on keys of every type, and KEYS, COUNT and RANGE. It refuses scripts, and Redis ' +
@@ -58,10 +59,19 @@ const aboutTransactions = [
     'or EXEC rolls back.',
 ];
 
+/** The reply to a HELP that the node would refuse, and so fail an open transaction for a mere question. */
+export function helpRefusal(line: Buffer): string | undefined {
+  if (nameOf(line.toString('latin1', 0, 64)) !== 'HELP') return undefined;
+  const [, topic, extra] = argsOf(line) ?? ['', ''];
+  const isCommand = lineCommands.some(({ name }) => name === `${topic}`.toUpperCase());
+  if (topic === undefined || (isCommand && !extra)) return undefined;
+  return 'ERR syntax HELP takes the name of one command; HELP alone lists them';
+}
+
 /** The output of HELP with these arguments, or undefined if the node must answer. */
 export function localHelp(words: readonly string[], view: View): string[] | undefined {
-  if (words.length === 0) return overview(view);
   const topic = words.join(' ');
+  if (/^(exit|clear|\?|)$/i.test(topic)) return overview(view);
   const stream = streamCommands.find(({ name }) => name === topic.toUpperCase());
   if (stream) return commandHelp([signature(stream), stream.summary], view);
   const family = aliases.has(topic.toUpperCase()) ? 'transactions' : topic.toLowerCase();

@@ -16,7 +16,7 @@ import { asUtf8 } from '../../base/text.js';
 import { isErrorReply } from '../../client/error-reply.js';
 import { LineSplitter } from '../../client/lines.js';
 import { cannotWrite, isReaderGone, printable, printNotice } from '../../terminal/report.js';
-import { keysAdvice } from './advice.js';
+import { adviceFor } from './advice.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
 import { mustSucceed } from './refusals.js';
 import { Script, type ScriptCommand } from './script.js';
@@ -25,7 +25,7 @@ import { argsOf, nameOf } from './typed.js';
 
 /** The server's default limit on bytes per line. A longer line would close the connection and lose later lines. */
 const maxLineBytes = 8_388_608;
-/** Maximum number of KEYS hints per CLI process, so that a script with KEYS in a loop does not flood stderr. */
+/** Maximum number of hints per CLI process, so that a script with KEYS in a loop does not flood stderr. */
 const maxAdvice = 10;
 /** The highest LIMIT of KEYS. */
 const maxListedKeys = 1_000_000;
@@ -156,7 +156,7 @@ class PipeRunner {
   #send({ number, command }: InputLine): void {
     this.#lastSentLineNumber = number;
     this.#mustSucceed = this.#bail || (!!command && (command.refusal !== undefined || mustSucceed(command.line)));
-    if (!command)
+    if (!command || command.line.length > maxLineBytes)
       return void this.#client.refuse(`ERR too-large line of more than ${maxLineBytes} bytes; it was not sent`);
     const { line, refusal } = command;
     if (refusal !== undefined) return void this.#client.refuse(refusal, line);
@@ -210,18 +210,15 @@ class PipeRunner {
       this.#mustStop ||= this.#mustSucceed && this.#client.unanswered === 0;
     }
     this.#print(reply);
-    if (reply === '[]' && this.#adviceCount < maxAdvice) this.#explainEmptyList(sent.toString());
+    const needsAdvice = reply === '[]' || reply.startsWith('ERR syntax unknown command');
+    const advice = needsAdvice && this.#adviceCount < maxAdvice && adviceFor(sent.toString(), reply);
+    if (advice) {
+      this.#adviceCount++;
+      printNotice(printable(advice));
+    }
     // Deferred, because this may be the reply to a QUIT, which the client reports next.
     if ((this.#hasInputEnded || this.#stream || this.#mustSucceed) && this.#client.unanswered === 0)
       queueMicrotask(() => this.#continueIfAnswered());
-  }
-
-  /** Prints a hint if a KEYS probably did not list what the user meant, a mistake that gets no error reply. */
-  #explainEmptyList(command: string): void {
-    const advice = nameOf(command) === 'KEYS' ? keysAdvice(command, '[]') : undefined;
-    if (advice === undefined) return;
-    this.#adviceCount++;
-    printNotice(advice);
   }
 
   #print(line: string): void {

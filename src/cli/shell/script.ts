@@ -5,8 +5,8 @@
  * newline. Users put blank lines and `# comments` between commands. No command looks like any of these, because a
  * command begins with a letter. Some old programs end lines with a bare CR, which in the protocol is part of a word.
  *
- * Each line is one command, in the syntax of the protocol. A line that the prompt would read differently, such as one
- * with the single quotes of a shell or with JSON over several lines, is ambiguous, and so is refused.
+ * Each line is one command, in the syntax of the prompt (typed.ts). A value that goes on in the next line is refused,
+ * because a single missing quote would make data of all later commands.
  */
 import { isUtf8 } from 'node:buffer';
 import { commentRefusal } from './refusals.js';
@@ -58,10 +58,10 @@ export class Script {
       ? line.subarray(byteOrderMark.length)
       : line;
     if (isBlankOrComment(text.toString('latin1', 0, 64)) && isBlankOrComment(text.toString('latin1'))) return undefined;
-    const { refusal, warning = isUtf8(text) ? undefined : notUtf8 } = problemOf(text);
-    if (refusal === undefined && warning !== undefined && this.#warningCount++ < maxWarnings)
+    const { warning = isUtf8(text) ? undefined : notUtf8, ...command } = converted(text);
+    if (command.refusal === undefined && warning !== undefined && this.#warningCount++ < maxWarnings)
       this.#warn(`line ${this.#lineNumber}: ${warning}`);
-    return { line: text, refusal };
+    return command;
   }
 
   /** Counts a line that the caller does not pass to `command`. */
@@ -80,7 +80,7 @@ const hasInnerCr = (line: Buffer): boolean => line.subarray(0, -1).includes('\r'
 /** Whether a line, decoded as Latin-1, is a comment. */
 const isComment = (line: string): boolean => /^(?:\xef\xbb\xbf)?\s*#/.test(line);
 
-/** Splits at each CR outside the double quotes of a command. */
+/** Splits at each CR outside the quotes of a command. */
 function splitAtCrs(bytes: Buffer): Buffer[] {
   const text = bytes.toString('latin1');
   const lines: Buffer[] = [];
@@ -92,7 +92,7 @@ function splitAtCrs(bytes: Buffer): Buffer[] {
   return lines;
 }
 
-const crOrQuote = /\r|(?<![^ \t\r])"|$/g;
+const crOrQuote = /\r|(?<![^ \t\r])(?:"|'[^']*')|$/g;
 
 function lineEnd(text: string, start: number): number {
   const firstCrAt = text.indexOf('\r', start);
@@ -100,32 +100,25 @@ function lineEnd(text: string, start: number): number {
   if (isComment(text.slice(start, firstCrAt))) return firstCrAt;
   for (crOrQuote.lastIndex = start; ; ) {
     const { 0: found, index } = crOrQuote.exec(text)!;
-    if (found !== '"') return index;
-    crOrQuote.lastIndex = Math.max(index, closingQuote(text, index + 1)) + 1;
+    if (found === '\r' || found === '') return index;
+    if (found === '"') crOrQuote.lastIndex = Math.max(index, closingQuote(text, index + 1)) + 1;
   }
 }
 
-function problemOf(line: Buffer): { readonly refusal?: string | undefined; readonly warning?: string | undefined } {
+function converted(line: Buffer): ScriptCommand & { readonly warning?: string | undefined } {
   if (hasInnerCr(line) && splitAtCrs(line).filter(({ length }) => length > 0).length > 1)
-    return { refusal: 'ERR syntax a CR without LF does not end a line here; save the script with LF or CR LF' };
-  // Latin-1 decodes much faster than UTF-8.
-  if (!wordsOf(line.toString('latin1')).some(isSuspicious)) return {};
-  const text = line.toString().replace(/\r$/, '');
+    return { line, refusal: 'ERR syntax a CR without LF does not end a line here; save the script with LF or CR LF' };
+  // Latin-1 decodes much faster than UTF-8, and keeps bytes that are no text.
+  if (!wordsOf(line.toString('latin1')).some(isSuspicious)) return { line };
+  const encoding = isUtf8(line) ? 'utf8' : 'latin1';
   const converter = new InputConverter();
-  converter.add(text);
-  return {
-    refusal: commentRefusal(text) ?? quotingRefusal(converter),
-    warning: converter.curly && curlyQuoteWarning(converter.curly),
-  };
+  const text = converter.add(line.toString(encoding).replace(/\r$/, ''));
+  if (text === undefined)
+    return { line, refusal: `ERR syntax ${converter.open} is not closed; put the value on one line, in double quotes` };
+  const warning = converter.curly && curlyQuoteWarning(converter.curly);
+  return { line: Buffer.from(text, encoding), refusal: commentRefusal(text), warning };
 }
 
 /** Whether a word needs a closer look. 0xe2 is the first byte of a curly quote in UTF-8. */
 const isSuspicious = (word: string): boolean =>
   word[0] === '"' ? closingQuote(word, 1) < 0 : /^['[{\xe2]|#/.test(word);
-
-function quotingRefusal({ firstAmbiguousOpener, open }: InputConverter): string | undefined {
-  if (firstAmbiguousOpener === "'")
-    return 'ERR syntax in a script a word cannot begin with a single quote; use double quotes: "hello" or "\'hello\'"';
-  if (open) return `ERR syntax ${open} is not closed; put the value on one line, in double quotes`;
-  return firstAmbiguousOpener && 'ERR syntax in a script a value with blanks needs double quotes: "{\\"a\\": 1}"';
-}

@@ -302,7 +302,8 @@ export class Terminal {
     this.#print(this.#linesOf(command, reply));
     const advice = adviceFor(command, reply);
     if (advice !== undefined) this.#printNote(advice);
-    if (this.#client.inTransaction && isErrorReply(reply)) this.#printNote(rollbackAdvice(reply));
+    const { inTransaction, hasFailedTransaction } = this.#client;
+    if (inTransaction && hasFailedTransaction && isErrorReply(reply)) this.#printNote(rollbackAdvice(reply));
     if (this.#runner.stopsAt(reply, this.#hasInput))
       this.#printNote('the input after this line does not run; Ctrl-C drops it');
     this.#runner.finish();

@@ -4,35 +4,25 @@
  * one of them was an error.
  */
 import { type CommandKind, kindOf } from '../../client/command-kind.js';
-import { lineCommands } from '../../protocol/line-commands.js';
 import { printable } from '../../terminal/report.js';
 import { execAborted } from './multi.js';
 import { mayHoldPassword } from './passwords.js';
-import { editDistance } from './spelling.js';
+import { nearestName } from './spelling.js';
 import { nameOf } from './typed.js';
 
-const commandNames: ReadonlySet<string> = new Set(lineCommands.map(({ name }) => name));
-/** The first words with which SQL dialects and other stores begin a transaction. */
-const foreignBegin = /^(?:BEGIN.*|START(?:_?TRAN.*)?|TRAN(?:SACTION)?|TXN?|SAVEPOINT)$/;
-const firstWord = /^\W*(\w*)[\s";]*(.{0,4})/;
 const maxStartBytes = 64;
 const maxQuotedChars = 100;
 
-/** Whether the line is no command, but was probably meant to begin a transaction, as `BEGN` or `START TRANSACTION`. */
-export function resemblesBegin(line: Buffer): boolean {
-  const [, word = '', rest = ''] = firstWord.exec(line.toString('latin1', 0, maxStartBytes))!;
-  const name = word.toUpperCase();
-  if (commandNames.has(name) && name !== 'BEGIN') return false;
-  // Arguments suggest another command: LOGIN is two edits from BEGIN.
-  const maxDistance = rest === '' ? 2 : 1;
-  const names = rest.toUpperCase() === 'TRAN' ? ['BEGIN', 'START'] : ['BEGIN', 'MULTI'];
-  return foreignBegin.test(name) || names.some((one) => editDistance(name, one) <= maxDistance);
-}
-
-/** Like `kindOf`, but a mistyped BEGIN counts as one, because the lines after it are meant for a transaction. */
+/**
+ * Like `kindOf`, but SQL's START TRANSACTION counts as a BEGIN, because the lines after it are meant for a transaction.
+ * So does a lone word with one wrong letter, such as `BEGN`.
+ */
 export function intendedKindOf(line: Buffer): CommandKind {
   const kind = kindOf(line);
-  return kind === 'write' && resemblesBegin(line) ? 'begin' : kind;
+  if (kind !== 'write') return kind;
+  const start = line.toString('latin1', 0, maxStartBytes);
+  const word = /^\s*(\w+)[\s;]*$/.exec(start)?.[1] ?? '';
+  return /^\s*START\s+TRANSACTION\b/i.test(start) || nearestName(word, ['BEGIN', 'MULTI']) ? 'begin' : kind;
 }
 
 /** A command as a message quotes it: short, on one line, and without a password. */

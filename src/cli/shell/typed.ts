@@ -1,8 +1,8 @@
 /**
- * Converts input that a user types or pastes into lines of the protocol.
+ * Converts input that a user types, pastes or pipes into lines of the protocol.
  *
  * In the protocol, a line is a command, blanks separate words, and only double quotes can enclose blanks. Users expect
- * the quotes of a shell, and paste JSON over several lines. So on a terminal
+ * the quotes of a shell, and paste JSON over several lines. So in the CLI
  *
  * - single quotes work as in a shell: `SET a 'hello world'`, `SET a 'it'\''s'`;
  * - a value that begins with a brace or bracket ends at the matching one: `SET cfg {"a": 1}`;
@@ -104,8 +104,6 @@ export class InputConverter {
   #line = '';
   /** The quote or bracket that continues in the next line. */
   open: Opener | undefined;
-  /** The first quote or bracket that this converter interprets differently from the line protocol, if any. */
-  firstAmbiguousOpener: Opener | undefined;
   /** The first curly quotation mark (such as “) typed in place of a plain quote. Callers warn the user about it. */
   curly: string | undefined;
   /** The first `maxWords` arguments, truncated and in lower case. `#isValue` finds the command name in them. */
@@ -143,7 +141,6 @@ export class InputConverter {
     const isValue = this.#isValue;
     if (this.#words.length < maxWords) this.#noteWord();
     if (first === "'") {
-      this.firstAmbiguousOpener ??= first;
       this.#line += '"';
       this.#shellWord();
     } else if (first === '"') {
@@ -225,7 +222,6 @@ export class InputConverter {
     this.#readBrackets(first);
     const value = this.#text.slice(start, this.#at);
     if (this.open === undefined && !/[ \t]/.test(value)) this.#line = lineBeforeValue + value;
-    else this.firstAmbiguousOpener ??= first;
   }
 
   #readBrackets(first: '{' | '['): void {
@@ -256,7 +252,6 @@ export class InputConverter {
   }
 
   #leaveOpen(opener: Opener, rest: string): void {
-    this.firstAmbiguousOpener ??= opener;
     this.open = opener;
     this.#line += rest;
   }
