@@ -1,6 +1,7 @@
 /**
- * How a command finds its cluster: by `--at` or DISTRIBUTED_AT, `--data-dir`, DISTRIBUTED_PEERS, the data directories
- * of running local nodes, or the ports of `up`, in this order. What listens on a port never decides which step applies.
+ * How a command finds its cluster: by `--at`, `--data-dir`, DISTRIBUTED_AT or DISTRIBUTED_ADDRESSES, DISTRIBUTED_PEERS,
+ * the data directories of running local nodes, or the ports of `up`, in this order. What listens on a port never
+ * decides which step applies.
  */
 import type { Command } from 'commander';
 import { type Address, parseAddress, withoutLogin } from '../client/address.js';
@@ -13,7 +14,7 @@ import { addTls } from './tls.js';
 import * as values from './values.js';
 
 const atHelp =
-  'nodes to try, as host:port,… or redis://… (default: those in DISTRIBUTED_PEERS, else those that run on a data directory here, else 127.0.0.1:8080, 8081 and 8082)';
+  'nodes to try, as host:port,… or redis://… (default: those in DISTRIBUTED_ADDRESSES or DISTRIBUTED_PEERS, else those that run on a data directory here, else 127.0.0.1:8080, 8081 and 8082)';
 const dataDirHelp = 'data directory of a node on this machine, or of `up`: finds the node, and needs no login';
 
 export interface AtFlags {
@@ -32,6 +33,8 @@ type Role = 'client' | 'administrator';
 interface Target {
   readonly nodes: readonly Address[];
   readonly usesDataDir?: boolean;
+  /** The nodes of the second variable, if both are set. */
+  readonly alsoNamed?: readonly values.NodeAddress[] | undefined;
 }
 
 export const dbFlag = (help = 'the database, 0 to 15 (default: 0)') =>
@@ -48,26 +51,35 @@ export function addAt(command: Command, role: Role, connects = () => true): Comm
   let target: Target;
   command.hook('preAction', async () => {
     if (!connects()) return;
-    target = (await explicitTarget(command, role)) ?? (await discoverTarget(role));
+    target = (await explicitTarget(command)) ?? (await discoverTarget(role));
     if (role === 'client' && target.usesDataDir) trustOtherMembers();
     command.setOptionValue('at', target.nodes);
   });
   addLogin(command, () => role === 'administrator' || target.usesDataDir === true, connects);
-  return command;
+  return command.hook('preAction', () => (target?.alsoNamed ? refuseTwoClusters(target) : undefined));
 }
 
-async function explicitTarget(command: Command, role: Role): Promise<Target | undefined> {
+async function refuseTwoClusters({ nodes, alsoNamed = [] }: Target): Promise<void> {
+  const { variablesConflict } = await import('../client/db/address-variables.js');
+  const { Connection } = await import('../client/connection.js');
+  const platform = (await import('../client/core/real-platform.js')).realPlatform(Connection.open);
+  const addresses = alsoNamed.map((node) => node.url ?? node);
+  const conflict = await variablesConflict({ platform, addresses: nodes }, { platform, addresses });
+  if (conflict) throw new CliError(conflict, 2);
+}
+
+async function explicitTarget(command: Command): Promise<Target | undefined> {
   const { at = [], dataDir } = command.opts<{ at?: readonly Address[]; dataDir?: string }>();
   const args = command.registeredArguments[0]?.name() === 'addresses' ? (command.processedArgs[0] as Address[]) : [];
-  // For clients, `--data-dir` overrides DISTRIBUTED_AT, so that `del --data-dir test` cannot hit another cluster.
-  const overridesVariable = args.length > 0 || (role === 'client' && dataDir !== undefined);
-  const nodes = overridesVariable && command.getOptionValueSource('at') === 'env' ? args : [...args, ...at];
+  const nodes = command.getOptionValueSource('at') === 'env' ? args : [...args, ...at];
   if (dataDir === undefined) return nodes.length > 0 ? { nodes } : undefined;
   await chooseDataDir(dataDir);
   return { nodes: nodes.length > 0 ? nodes : await localCluster(), usesDataDir: true };
 }
 
 async function discoverTarget(role: Role): Promise<Target> {
+  const [named, alsoNamed] = ['AT', 'ADDRESSES'].map((name) => fromVariable(`DISTRIBUTED_${name}`, values.addressList));
+  if (named ?? alsoNamed) return { nodes: (named ?? alsoNamed)!, alsoNamed: named && alsoNamed };
   const peers = fromVariable('DISTRIBUTED_PEERS', values.peers)?.map(({ address }) => parseAddress(address));
   if (peers) {
     const others = role === 'client' ? [] : (await localNodes()).map(({ address }) => address);

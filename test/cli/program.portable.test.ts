@@ -331,7 +331,7 @@ describe('--help', () => {
       expect(node).toMatch(new RegExp(`${name} [^)]*\\(.*?default: ${value}, env: `));
     for (const command of ['cli', 'status'])
       expect(await told(command)).toContain(
-        'default: those in DISTRIBUTED_PEERS, else those that run on a data directory here, else 127.0.0.1:8080, 8081 and 8082',
+        'default: those in DISTRIBUTED_ADDRESSES or DISTRIBUTED_PEERS, else those that run on a data directory here, else 127.0.0.1:8080, 8081 and 8082',
       );
     expect(await told('up')).toMatch(/--data-dir [^(]*\(default: data\/up, .*--log-level [^(]*\(default: warn; /);
     const store = await told('bench store');

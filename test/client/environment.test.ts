@@ -42,9 +42,7 @@ it.each<Record<string, string>>([
   { ADDRESSES: '', PEERS: '' },
 ])('does not warn of %j', (variables) => expect(resolve(variables).warnings).toEqual([]));
 
-it.each(['redis://ann:secret@db1:8080', 'localhost:8081'])('throws if only DISTRIBUTED_AT=%s names nodes', (list) => {
-  expect(() => resolve({ AT: list })).toThrow(
-    /^DISTRIBUTED_AT is for the command line; set DISTRIBUTED_ADDRESSES[^@]*$/,
-  );
+it.each(['redis://ann:secret@db1:8081', 'db1:8081'])('takes DISTRIBUTED_AT=%s, unless it has addresses', (list) => {
+  expect(resolve({ AT: list, PEERS: '1=db2:1' }).nodes).toEqual([{ host: 'db1', port: 8081 }]);
   expect(resolve({ AT: list }, 'a:1').nodes).toEqual([{ host: 'a', port: 1 }]);
 });

@@ -4,9 +4,12 @@ import { emptySettingsWarning, loginVariables, tlsVariables } from '../../base/e
 import { trimPassword, trimToken } from '../../base/secret-text.js';
 import { type Address, AddressError, defaultAddress, toAddress } from '../address.js';
 import { Connection } from '../connection.js';
+import { DistributedError } from '../core/errors.js';
 import { realPlatform, warn } from '../core/real-platform.js';
+import { loginOf } from '../login.js';
 import { contextOf, type TlsOptions } from '../tls.js';
 import { databasesOf, isUrl, parseUrl } from '../url.js';
+import { variablesConflict } from './address-variables.js';
 import { argumentError, checkDatabase, checkNames } from './arguments.js';
 import { Db, type DbOptions, dbOptionNames, startEngine } from './db.js';
 
@@ -31,9 +34,22 @@ export interface ConnectOptions extends DbOptions {
 export function connect(addresses?: Addresses, options: ConnectOptions = {}): Db {
   checkNames('connect', options, ['tls', ...dbOptionNames]);
   const { nodes, tls, others } = resolveCluster(addresses, options);
-  const platform = realPlatform((address, timeoutMs) => Connection.dial(address, timeoutMs, { tls }));
-  return new Db(startEngine('connect', { platform, addresses: nodes }, others));
+  const { DISTRIBUTED_ADDRESSES: first, DISTRIBUTED_AT: second } = addresses === undefined ? process.env : {};
+  const platform = platformWith(tls);
+  if (!first || !second) return new Db(startEngine('connect', { platform, addresses: nodes }, others));
+  const atNodes = parseAddresses(second, 'DISTRIBUTED_AT');
+  const at = withDefaults(optionsOf(atNodes), { ...others, tls });
+  const checked = variablesConflict(
+    { platform, addresses: nodes, login: loginOf(others, 'connect') },
+    { platform: platformWith(at.tls), addresses: atNodes, login: loginOf(at, 'DISTRIBUTED_AT') },
+  ).then((conflict) => conflict && engine.end(new DistributedError('cluster-changed', conflict)));
+  const open: typeof platform.open = (...args) => checked.then(() => platform.open(...args));
+  const engine = startEngine('connect', { platform: { ...platform, open }, addresses: nodes }, others);
+  return new Db(engine);
 }
+
+const platformWith = (tls: TlsOptions | undefined) =>
+  realPlatform((address, timeoutMs) => Connection.dial(address, timeoutMs, { tls }));
 
 /** Checks addresses and TLS, and completes the options from the addresses or the environment. */
 export function resolveCluster(addresses: Addresses | undefined, options: ConnectOptions) {
@@ -106,12 +122,10 @@ function checkTls(tls: TlsOptions): void {
 const defaultNodes = [0, 1, 2].map((at) => ({ host: defaultAddress.host, port: defaultAddress.port + at }));
 
 function addressesOfEnvironment(): Address[] {
-  const { DISTRIBUTED_ADDRESSES: addresses, DISTRIBUTED_PEERS: peers } = process.env;
+  const { DISTRIBUTED_ADDRESSES: addresses, DISTRIBUTED_AT: at, DISTRIBUTED_PEERS: peers } = process.env;
   if (addresses) return parseAddresses(addresses, 'DISTRIBUTED_ADDRESSES');
+  if (at) return parseAddresses(at, 'DISTRIBUTED_AT');
   if (peers) return parseAddresses(peers.replace(/\d+=/g, ''), 'DISTRIBUTED_PEERS');
-  // The variable may name another cluster than the default, or than this program is meant for.
-  if (process.env.DISTRIBUTED_AT)
-    throw new TypeError('DISTRIBUTED_AT is for the command line; set DISTRIBUTED_ADDRESSES, or pass the addresses');
   return defaultNodes;
 }
 
