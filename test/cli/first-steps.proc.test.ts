@@ -73,6 +73,17 @@ it.each([
   expect((await piped(input)).stderr).toContain(advice);
 });
 
+it('user add with the same password keeps the tokens, and replaces the permissions', async () => {
+  const user = async (input: string, ...args: string[]) =>
+    (await runProgram(['user', ...args, '--at', cluster.node(1).address], { input })).stdout.trim();
+  await user('sécret\n', 'add', 'app', '--keys', 'a:', '--keys', 'old:', '--commands', '-get');
+  const login = `AUTH ${(await user('', 'token', 'app')).replace(':', ' ')}\n`;
+  expect(await user('sécret\n', 'add', 'app', '--keys', 'a:', '--keys', 'b:')).toContain('tokens stay valid');
+  expect(await sent(`${login}GET b:1\nGET old:1\nAUTH app sécret\n`)).toMatch(/^OK\n\(nil\)\nERR denied .*\nOK\n$/);
+  expect(await user('other\n', 'add', 'app', '--keys', 'a:')).toContain('tokens are revoked');
+  expect(await sent(login)).toMatch(/^ERR denied /);
+});
+
 const trailer = '\r\n*2\r\n$4\r\nECHO\r\n$20\r\n01234567890123456789\r\n';
 
 it.each([

@@ -50,7 +50,7 @@ it("users are created on a node's machine, and can log in remotely", async () =>
     code: 0,
   });
   expect(await here(['user', 'add', 'app', '--keys', 'app:', '--at', first], 'secret\n')).toMatchObject({
-    stdout: 'gave app these permissions and a new password, in place of the old ones\n',
+    stdout: 'gave app these permissions; its password and tokens stay valid\n',
   });
   expect(await here(['user', 'rules', '--at', first, 'default', '-@all'])).toMatchObject({
     stdout: 'changed default\n',

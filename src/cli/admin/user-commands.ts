@@ -97,7 +97,7 @@ function addListAndAdd(user: Command, send: Send): void {
     });
   user
     .command('add')
-    .description('Adds a user, or replaces the permissions and password of an existing one.')
+    .description('Adds a user, or replaces the permissions of an existing one. A new password revokes its tokens.')
     .argument('<name>', 'name of the user')
     .addOption(prefixOption('--keys <prefix>', 'allow reading and writing keys with this prefix; may be repeated'))
     .addOption(prefixOption('--read <prefix>', 'allow reading keys with this prefix; may be repeated'))
@@ -107,11 +107,14 @@ function addListAndAdd(user: Command, send: Send): void {
     .option('--admin', 'grant all permissions')
     .action(async (name: string, flags: AddFlags, command: Command) => {
       const rules = rulesOf(flags);
-      const isNew = (await send(command, 'GETUSER', name)) === null;
-      const successText = isNew
-        ? `added ${name}`
-        : `gave ${name} these permissions and a new password, in place of the old ones`;
-      await change(send, command, name, ['reset', 'on', ...rules, ...(await passwordRules(name))], successText);
+      const old = (await send(command, 'GETUSER', name)) as readonly unknown[] | null;
+      const passwords = await passwordRules(name);
+      const secrets = (old?.[old.indexOf('passwords') + 1] ?? []) as readonly string[];
+      const isSame = await (await import('./user.js')).isAmong(passwords[0]!.slice(1), secrets);
+      const reset = isSame ? ['resetkeys', 'resetchannels', '-@all'] : ['reset', ...passwords];
+      const effect = isSame ? '; its password and tokens stay valid' : ' and a new password; its tokens are revoked';
+      const successText = old ? `gave ${name} these permissions${effect}` : `added ${name}`;
+      await change(send, command, name, [...reset, 'on', ...rules], successText);
     });
 }
 

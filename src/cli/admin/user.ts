@@ -4,11 +4,20 @@ import { type Address, formatAddress } from '../../client/address.js';
 import { unknownOutcome } from '../../client/cluster.js';
 import { Connection, ConnectionError, describeSocketError, NoReply } from '../../client/connection.js';
 import { dial } from '../../client/tls.js';
+import { realSecrets } from '../../env/real-secrets.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
+import { digestOf, isScryptHash, matchesPassword } from '../../replica/users/secrets.js';
 import { CliError } from '../../terminal/report.js';
 
 /** Longer than the time that a node waits for a leader. */
 const replyTimeoutMs = 20_000;
+
+/** Whether one of a user's stored hashes is that of this password. */
+export async function isAmong(password: string, secrets: readonly string[]): Promise<boolean> {
+  const bytes = Buffer.from(password);
+  for (const secret of secrets.filter(isScryptHash)) if (await matchesPassword(realSecrets, secret, bytes)) return true;
+  return secrets.includes(digestOf(realSecrets, bytes));
+}
 
 /** Turns an ACL error reply into a message for the user. */
 function explainRefusal(reply: string): string {
