@@ -4,7 +4,16 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, freePort, Program, program, quickStart, until } from '../support/cluster.js';
+import {
+  Cluster,
+  freePort,
+  Program,
+  program,
+  quickStart,
+  removeDirectory,
+  temporaryDirectory,
+  until,
+} from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
 
 let cluster: Cluster;
@@ -218,6 +227,36 @@ it('lock --value campaigns in an election', async () => {
     'd lock chief --value web-1 -- "$NODE" "$MAIN" locks chief --json; d locks chief; echo $?',
   );
   expect(output).toMatch(/^\{"name":"chief","token":\d+,"state":"holds","value":"web-1"\}\n1\n$/);
+});
+
+it('lock asks for the unit of --ttl', async () => {
+  expect(await shell('d lock unit --ttl 3600 -- true; echo $?')).toMatch(/needs a unit, such as 3600s.*\n2\n$/);
+});
+
+/** Counts its SIGTERMs, and takes longer to drain than the fifth of a TTL that the leftovers of a command have. */
+const server = `let count = 0;
+process.on('SIGTERM', () => count++ || setTimeout(() => { console.log('drained after', count); process.exit(); }, 3500));
+setInterval(() => {}, 1000);
+console.log('ready');`;
+
+it.concurrent.for([
+  ['register', 'node server.cjs; true'],
+  ['register', 'exec node server.cjs'],
+  ['lock', 'node server.cjs; true'],
+])('SIGTERM to %s reaches the server of npm start once, and lets it drain: %s', async ([verb, start], {
+  onTestFinished,
+}) => {
+  const cwd = temporaryDirectory();
+  onTestFinished(() => removeDirectory(cwd));
+  writeFileSync(join(cwd, 'server.cjs'), server);
+  writeFileSync(join(cwd, 'package.json'), JSON.stringify({ scripts: { start } }));
+  const names = verb === 'lock' ? [cwd] : [cwd, 'up'];
+  const args = [verb!, ...names, '--at', cluster.nodes[0]!.address, '--', 'npm', 'start', '--silent'];
+  const run = new Program(args, { cwd, env: { npm_config_update_notifier: 'false' } });
+  await until('the start', 60_000, () => run.stdout.includes('ready'));
+  run.signal('SIGTERM');
+  await run.finish();
+  expect(run.stdout).toBe('ready\ndrained after 1\n');
 });
 
 it('register keeps its key while the command runs, and deletes it as soon as it is told to stop', async () => {

@@ -7,9 +7,8 @@
  * status.
  */
 import { spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
-import { exitCodeOfSignal, type GuardReport, monotonicMs } from './process-group.js';
+import { exitCodeOfSignal, type GuardReport, monotonicMs, statOf } from './process-group.js';
 
 interface Task {
   readonly command: readonly string[];
@@ -45,17 +44,10 @@ export function runChild(command: readonly string[], startByMs: number, report: 
 
 /** The signal that has ended a child; 0 if none has, or the system does not tell. Undefined while the child runs. */
 function endingSignal(pid: number): number | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    // Split the proc(5) fields that follow the process name, which may itself contain spaces.
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    const [state, parent, status] = [fields[0], fields[1], fields[49]];
-    // A different parent means that /proc belongs to another PID namespace.
-    if (Number(parent) !== process.pid) return 0;
-    return state === 'Z' ? Number(status) & 0x7f : undefined;
-  } catch {
-    return 0;
-  }
+  const { 0: state, 1: parent, 49: status } = statOf(pid);
+  // A different parent means that /proc belongs to another PID namespace.
+  if (Number(parent) !== process.pid) return 0;
+  return state === 'Z' ? Number(status) & 0x7f : undefined;
 }
 
 function spawnChild({ command: [file, ...args], gate }: Task, post: (update: GuardReport) => void): void {

@@ -167,7 +167,7 @@ was ended because of the lock; 124 the lock stayed taken; 125 error; 126 the com
 
 function addLock(command: Command, finish: Finish): void {
   const examples = ['distributed lock migrate -- ./migrate.sh', 'distributed lock report --wait 0 -- make report'];
-  const ttl = option('--ttl <time>', 'how long the lock outlives a dead holder', values.duration(1_000, dayMs));
+  const ttl = option('--ttl <time>', 'how long the lock outlives a dead holder', durationWithUnit(1_000, dayMs));
   command
     .description('Waits for a lock, runs a command, and releases the lock when the command has ended.')
     .usage('[options] <name> -- <command...>')
@@ -201,7 +201,8 @@ ${exitCodes('1 the named lock is free, or lacks that token; ')}`;
 }
 
 const registerHelp = `The command keeps running through an outage, after which the key is set again. SIGINT and SIGTERM
-delete the key at once, and are passed on. If this program is killed, the command gets SIGTERM.
+delete the key at once, and are passed on. The command then has as long as it needs to stop. If this
+program is killed, the command gets SIGTERM.
 Exit codes: that of the command, or 128 and the number of its signal; 2 wrong usage; 125 error;
 126 the command cannot be run; 127 it was not found.`;
 

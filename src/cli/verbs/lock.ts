@@ -132,7 +132,9 @@ async function runGuarded(command: readonly string[], ttlMs: number, held?: Held
     sendToGuard({ killAtMs: monotonicMs() + (held?.lock.remainingMs ?? maxTimerMs) - ttlMs * marginFraction });
   postpone();
   const timer = setInterval(postpone, Math.min(ttlMs * updateIntervalFraction, 1_000));
-  for (const signal of forwardedSignals) process.on(signal, () => sendToGuard({ signal }));
+  // A server's wrapper, such as npm, passes SIGTERM on by itself, and a second one makes many servers stop at once.
+  for (const signal of forwardedSignals)
+    process.on(signal, () => sendToGuard({ signal, sparesGroup: !held && signal === 'SIGTERM' }));
   process.on('SIGTSTP', () =>
     printNotice(`a command that holds a ${held ? 'lock' : 'key'} cannot be suspended; Ctrl-C interrupts it`),
   );
