@@ -95,6 +95,15 @@ describe('the CLI’s connection to a cluster', () => {
     await expect(talk([members[0]!.address])).rejects.toThrow(`${members[0]!.address}: ERR busy no slot`);
   });
 
+  it('does not report a connection when the next member has no leader', async () => {
+    const { members } = await fakes(2);
+    const { notes } = await talk([members[0]!.address]);
+    cutOff(members[1]!);
+    members[0]!.kill();
+    await until('the client has reported it', 5_000, () => notes.length > 0);
+    expect(notes[0]).toContain(`; trying ${members[1]!.address}, which knows no leader yet`);
+  });
+
   it('fails over to a discovered member when its node dies, and tells the user', async () => {
     const { members } = await fakes(3);
     const { session, send, answered, notes } = await talk([members[0]!.address]);

@@ -37,8 +37,14 @@ it('watch misses no change when its leader is killed, and reports an outage', as
   await set('w/b', 'two\nlines');
   await prints(watch, 'w/b');
   for (const node of cluster.nodes) await node.kill();
-  await until('it tells', 30_000, () => /no node answers: .*; still trying\n/.test(watch.stderr));
-  await restart(cluster.nodes);
+  await until('it tells', 30_000, () => /; still trying\n/.test(watch.stderr));
+  const [alone, ...others] = cluster.nodes;
+  await alone!.start();
+  // This command fails when a node has had no leader for 10 s, in which the watch tries that node many times.
+  expect(await runProgram(['get', 'w/a', '--at', at])).toMatchObject({ code: 3 });
+  expect(watch.stderr).not.toContain('connected again');
+  expect((await runProgram(['cluster', 'status', '--at', at])).stdout).not.toContain('is active');
+  await restart(others);
   await set('w/c', '3');
   await prints(watch, 'w/c');
   expect(watch.stdout.replace(/^\d+\t/gm, '')).toBe('set\tw/a\t1\nset\tw/b\t"two\\nlines"\nset\tw/c\t3\n');

@@ -155,7 +155,7 @@ export class ClusterClient {
   readonly #members: Members;
   readonly #link: Link;
   /** Called once, when the link has its next connection. */
-  #onConnected: (() => void) | undefined;
+  #onConnected: ((isLeaderless: boolean) => void) | undefined;
   #closed = false;
   #items: PendingLine[] = [];
   #head = 0;
@@ -202,7 +202,7 @@ export class ClusterClient {
   /** Connects to the first node that answers. Rejects with an Error that gives the reason for each node. */
   start(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#onConnected = resolve;
+      this.#onConnected = () => resolve();
       this.#link.connect((failures) => {
         this.#onConnected = undefined;
         reject(new Error(reasonOf(failures)));
@@ -619,7 +619,7 @@ export class ClusterClient {
 
   // ── Losing a connection, and finding another ───────────────────────────────────────────────────────────────────────
 
-  #connected({ wire, stale, requestTimeoutMs, transactionIdleMs }: FoundNode): void {
+  #connected({ wire, stale, leaderless, requestTimeoutMs, transactionIdleMs }: FoundNode): void {
     this.transactionIdleMs = transactionIdleMs;
     this.#link.resetBackoff();
     this.authLine = undefined;
@@ -634,7 +634,7 @@ export class ClusterClient {
     this.#replyTimer = watchReplyTimeout(timeoutOptions, this.#options.timeoutMs);
     const onConnected = this.#onConnected;
     this.#onConnected = undefined;
-    onConnected?.();
+    onConnected?.(leaderless);
     this.#handlers.connected?.();
   }
 
@@ -699,8 +699,9 @@ export class ClusterClient {
   /** Tries all members again and again until `reconnectMs` have passed. */
   #reconnect(loss: string | undefined): void {
     if (this.#onConnected || this.#closed) return;
-    this.#onConnected = () => {
-      if (loss) this.#handlers.note(`${loss}; connected to ${this.address}`);
+    this.#onConnected = (isLeaderless) => {
+      const state = isLeaderless ? `trying ${this.address}, which knows no leader yet` : `connected to ${this.address}`;
+      if (loss) this.#handlers.note(`${loss}; ${state}`);
       this.#transmit();
     };
     const deadlineMs = performance.now() + this.#options.reconnectMs;

@@ -128,7 +128,7 @@ class Stream {
     const confirmedNames = new Set<string>();
     return names.map((name) => {
       const gap = (): void => {
-        if (name === names.at(-1)) output.note('messages may have been missed; the subscription is active again');
+        if (name === names.at(-1)) output.note('the subscription was interrupted, so messages may have been missed');
       };
       const subscribed = (): void => {
         if (confirmedNames.has(name)) return void gap();

@@ -5,7 +5,7 @@ import type { Engine } from '../../client/core/engine.js';
 import { keyPageOf } from '../../client/core/reply-decoders.js';
 import { Db } from '../../client/db/db.js';
 import { prefixEnd } from '../../client/db/keys.js';
-import { noNodeMessage, printNotice } from '../../terminal/report.js';
+import { printNotice } from '../../terminal/report.js';
 import type { Style } from '../display/style.js';
 import { quoted, quoteIfAmbiguous, textOf } from '../display/words.js';
 import { unblockTerminal } from '../outputs.js';
@@ -53,15 +53,11 @@ function asText(event: Event): string {
   return `${args.join('\t')}\n`;
 }
 
-const outageCheckMs = 500;
-
 /** Reports outages, which would otherwise look like keys that do not change. */
 function reportOutages(core: Engine): void {
-  let wasDown = false;
-  setInterval(() => {
-    const { failures } = core;
-    if (wasDown === (failures !== undefined)) return;
-    wasDown = !wasDown;
-    printNotice(failures ? `${noNodeMessage(failures)}; still trying` : 'connected again');
-  }, outageCheckMs).unref();
+  const { events } = core.observeHealth();
+  events.on('unavailable', ({ message }: Error) => {
+    printNotice(`${message}; still trying`);
+    events.once('ready', () => printNotice('connected again'));
+  });
 }
