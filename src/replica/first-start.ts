@@ -1,5 +1,5 @@
 /** Keeps a node from starting without its data because the path of its data directory is slightly wrong. */
-import { shellSyntaxIn } from '../base/shell-syntax.js';
+import { shellSyntaxIn, shellSyntaxInPath } from '../base/shell-syntax.js';
 import type { NodeOptions } from '../config/options.js';
 import type { Disk } from '../env/env.js';
 import { join } from '../log/files.js';
@@ -18,9 +18,9 @@ export function firstStartObstacle(
   const ownFiles = [join(dataDir, META_FILE), join(dataDir, ABANDONED_FILE), stagingOf(dataDir)];
   // The node explains a directory that it cannot read when it opens it.
   if (unlessUnreadable(() => ownFiles.some((path) => disk.exists(path))) !== false) return undefined;
-  const pathMistake = shellSyntaxIn(givenPath);
+  const pathMistake = shellSyntaxInPath(givenPath, (path) => unlessUnreadable(() => disk.exists(path)) === true);
   if (pathMistake) return `the data directory ${pathMistake}`;
-  const prefixMistake = caches.map(shellSyntaxIn).find(Boolean);
+  const prefixMistake = caches.map((prefix) => shellSyntaxIn(prefix)).find(Boolean);
   if (prefixMistake) return `the cache prefix ${prefixMistake}, or declare it later with distributed cache add`;
   const found = neighbours(disk, dataDir).find(
     (one) => unlessUnreadable(() => readMeta(disk, one, crc32c))?.nodeId === id,

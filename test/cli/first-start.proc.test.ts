@@ -1,5 +1,5 @@
 /** A node never starts a new cluster by accident. */
-import { readdirSync, renameSync } from 'node:fs';
+import { mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { freePort, hangMs, Program, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
@@ -82,11 +82,25 @@ it('the variables of Kubernetes, of clients and of other programs do not stop a 
   );
 });
 
+it("a script's own variables do not stop a node that has those settings", async () => {
+  const { port, start } = await place();
+  const env = { DISTRIBUTED_PID: '7', DISTRIBUTED_PORT1: port, DISTRIBUTED_DATA: 'vol' };
+  expect(await start(env, ['--port', port, '--data-dir=vol'])).toBe('ready');
+});
+
+it('a directory that exists may have any name', async () => {
+  const { cwd, port, start } = await place();
+  for (const name of ['trial #2', '$old #b']) mkdirSync(join(cwd, name));
+  expect(await start({}, ['--port', port, '--data-dir', 'trial #2'])).toBe('ready');
+  expect(await start({}, ['up', '--ports', port, '--data-dir', '$old #b'])).toBe('ready');
+  expect(await start({ DISTRIBUTED_DATA_DIR: 'trial #2/x # new' })).toMatch(/^2 .*or create the directory first/);
+});
+
 it('up refuses the same mistakes, and runs beside a single node', async () => {
   const { cwd, port, start, logs } = await place();
   const up = ['up', '--ports', port];
   expect(await start({ DISTRIBUTED_DATA_DIR: '' }, up)).toMatch(/^2 .*DISTRIBUTED_DATA_DIR is empty/);
-  expect(await start({ DISTRIBUTED_DATADIR: 'vol' }, up)).toMatch(/^1 .*rename it to DISTRIBUTED_DATA_DIR/);
+  expect(await start({ DISTRIBUTED_DATADIR: 'vol' }, up)).toMatch(/^2 .*rename it to DISTRIBUTED_DATA_DIR/);
   expect(await start({}, [...up, '--data-dir=~/vol'])).toMatch(/^1 .*has a leading ~/);
   expect(readdirSync(cwd)).toEqual([]);
   expect(await start({}, up)).toBe('ready');

@@ -2,10 +2,11 @@
  * Runs `distributed backup restore` and `distributed recover`, which make a new single-node cluster in a data
  * directory.
  */
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type OpenOptions, openBackup } from '../../archive/open.js';
-import { shellSyntaxIn } from '../../base/shell-syntax.js';
+import { shellSyntaxInPath } from '../../base/shell-syntax.js';
 import { launchOptionTable } from '../../config/option-table.js';
 import type { NodeLog } from '../../config/options.js';
 import { dateText } from '../../env/date-text.js';
@@ -48,7 +49,7 @@ const log: NodeLog = (_level, text) => {
 };
 
 export async function runRestore(file: string, flags: RestoreFlags): Promise<void> {
-  const mistake = shellSyntaxIn(flags.dataDir);
+  const mistake = shellSyntaxInPath(flags.dataDir, existsSync);
   if (mistake) throw new CliError(`the data directory ${mistake}`, 2);
   const dataDir = resolve(flags.dataDir);
   const open = () => openBackup(file, flags);

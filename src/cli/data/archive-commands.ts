@@ -1,7 +1,7 @@
 /** The command lines of `backup follow` and `backup list`. */
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError } from 'commander';
-import { shellSyntaxIn } from '../../base/shell-syntax.js';
+import { shellSyntaxInPath } from '../../base/shell-syntax.js';
 import { addAt } from '../at.js';
 import { option } from '../flag.js';
 import * as values from '../values.js';
@@ -28,7 +28,7 @@ const append = (text: string, before: readonly string[] = []): readonly string[]
 
 /** With its quotes, `"s3://bucket"` would be a new local directory. */
 function archiveToWrite(text: string): string {
-  const mistake = !text.startsWith('s3://') && !existsSync(text) && shellSyntaxIn(text);
+  const mistake = !text.startsWith('s3://') && shellSyntaxInPath(text, existsSync);
   if (mistake) throw new InvalidArgumentError(`${mistake}.`);
   return values.file(text);
 }

@@ -14,9 +14,12 @@ type Options = Omit<NodeOptions, 'log'> & { readonly ephemeral: boolean };
 
 const prefix = 'DISTRIBUTED';
 
+/** Whether the command line has the flag of this variable. */
+const hasFlag = (variable: string): boolean =>
+  process.argv.some((arg) => arg.startsWith('--') && variableOf(arg.slice(2).split('=')[0]!) === variable);
+
 /** Whether the variable of this flag is empty, and the flag does not replace it. */
-const isEmpty = (flag: string): boolean =>
-  process.env[variableOf(flag)] === '' && !process.argv.some((arg) => arg.split('=')[0] === `--${flag}`);
+const isEmpty = (flag: string): boolean => process.env[variableOf(flag)] === '' && !hasFlag(variableOf(flag));
 
 /** `remedy` replaces the usual one. */
 function refuseEmpty(flag: string, remedy = 'give it a value, or unset it for the default'): void {
@@ -28,23 +31,24 @@ function refuseEmpty(flag: string, remedy = 'give it a value, or unset it for th
 const remedyWithDataIn = (directory: string, hasData: boolean): string | undefined =>
   hasData ? `the data is in ${directory}: unset the variable, or move that data before you correct it` : undefined;
 
-export const refuseEmptyDataDir = (directory: string, hasData: boolean): void =>
-  refuseEmpty('data-dir', remedyWithDataIn(directory, hasData));
-
-/** Throws if a variable is misspelled, or if an empty one would decide which cluster the node belongs to. */
-export function checkVariables({ id, dataDir, peers, join, ephemeral }: Options): void {
+/** Throws if a setting has no value because its variable is misspelled, or if that of the data directory is empty. */
+export function checkNames(dataDir: string, hasData: boolean, ephemeral = false): void {
   const known = [...flagsOf(optionTable).flatMap(({ envVar }) => envVar ?? []), variableOf('ports')];
-  const hasData = !ephemeral && bootstrapIn(dataDir) !== undefined;
   for (const name of Object.keys(process.env).filter((one) => process.env[one] && !isServiceLink(one))) {
     // Windows ignores the case of names.
     const meant = meantBy(process.platform === 'win32' ? name.toUpperCase() : name, known);
-    if (!meant) continue;
+    if (!meant || process.env[meant] || hasFlag(meant)) continue;
     const remedy = meant === variableOf('data-dir') ? remedyWithDataIn(dataDir, hasData) : undefined;
     throw new CliError(`the variable ${name} is unknown; ${remedy ?? `rename it to ${meant}, or unset it`}`, 2);
   }
-  if (ephemeral) return;
-  refuseEmptyDataDir(dataDir, hasData);
-  if (hasData) return;
+  if (!ephemeral) refuseEmpty('data-dir', remedyWithDataIn(dataDir, hasData));
+}
+
+/** Like `checkNames`, and also throws if an empty variable would decide which cluster the node belongs to. */
+export function checkVariables({ id, dataDir, peers, join, ephemeral }: Options): void {
+  const hasData = !ephemeral && bootstrapIn(dataDir) !== undefined;
+  checkNames(dataDir, hasData, ephemeral);
+  if (ephemeral || hasData) return;
   for (const flag of ['id', ...(peers || join ? [] : ['peers', 'join', ...(id === 1 ? [] : ['first-node'])])])
     refuseEmpty(flag);
 }
@@ -53,7 +57,8 @@ export function checkVariables({ id, dataDir, peers, join, ephemeral }: Options)
 function meantBy(name: string, known: readonly string[]): string | undefined {
   const [, head = '', tail = ''] = /^([A-Z]+)[_-]+(.+)$/.exec(name.toUpperCase()) ?? [];
   if (editDistance(head, prefix) > 1 || known.includes(name)) return undefined;
-  const knownTails = known.map((one) => one.slice(prefix.length + 1));
+  // One edit turns ID into other words, such as PID, UID and GID.
+  const knownTails = known.map((one) => one.slice(prefix.length + 1)).filter((one) => one !== 'ID' || tail === one);
   // The data directory goes by many names: DATA, DATA_PATH, DATA_DIRECTORY.
   const nearest = /^DATA(_(PATH|DIRECTORY|FOLDER|ROOT|HOME|VOLUME))?$/.test(tail)
     ? 'DATA_DIR'
