@@ -3,7 +3,7 @@
 /** The significant digits of a number, in any notation. */
 const digitsOf = (text: string): string => text.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
 
-export const isInteger = (token: string): boolean => /^\d+(\.0*)?$/.test(token);
+const isInteger = (token: string): boolean => /^\d+(\.0*)?$/.test(token);
 
 /**
  * The first such number, without its sign. Text does not show whether 0.10000000000000001 is a double with needless

@@ -18,13 +18,13 @@ export function markedEncoding(start: Uint8Array): string | undefined {
 export function encodingOf(start: Uint8Array, given = 'utf-8'): string {
   const encoding = markedEncoding(start) ?? given;
   // A zero byte is valid, so no decoder objects to these two encodings. But no text begins with one.
-  if (/^.?\0/s.test(new TextDecoder(encoding).decode(start.subarray(0, 4))))
+  if (/^.?\0/s.test(new TextDecoder(/^utf-16/.test(encoding) ? encoding : 'utf-8').decode(start.subarray(0, 4))))
     throw new BadText('it has zero bytes, like UTF-32 or UTF-16 without a byte-order mark; save the file as UTF-8');
   return encoding;
 }
 
 /** Returns a function that decodes one chunk after the other, and the end if it gets none. It throws BadText. */
-export function decoderOf(encoding: string): (chunk?: Uint8Array) => string {
+function decoderOf(encoding: string): (chunk?: Uint8Array) => string {
   const decoder = new TextDecoder(encoding, { fatal: true });
   return (chunk) => {
     try {

@@ -7,6 +7,7 @@ import { realPlatform } from '../client/core/real-platform.js';
 import type { Target } from '../client/db/keys.js';
 import type { Access } from '../client/tables/access.js';
 import { openTable } from '../client/tables/db-table.js';
+import { expiresField, takeTtl } from '../client/tables/expires.js';
 import { type Fields, isObject, recordKey } from '../client/tables/layout.js';
 import { definitionOf, storedIndexes, tableNames } from '../client/tables/open.js';
 import { isTableError } from '../client/tables/problems.js';
@@ -81,7 +82,11 @@ export class Tables {
   write(link: Link, name: string, edit: RecordEdit): Reply<'writeRecord'> {
     return this.#use(link, async (engine) => {
       const table = definitionOf(name, await storedIndexes(engine, name));
-      const next = edit.text === undefined ? undefined : encode(table, parseRecord(edit.text));
+      const record = edit.text === undefined ? undefined : parseRecord(edit.text);
+      const ttlMs = record && takeTtl(record, Date.now());
+      if (ttlMs !== undefined && ttlMs <= 0)
+        throw new UiError('invalid', `The time in ${expiresField} has passed. Change it, or remove the field.`);
+      const next = record && encode(table, record);
       const id = edit.id ?? next?.id;
       if (id === undefined) throw new UiError('invalid', "The request should have 'id' or 'text'.");
       if (next && next.id !== id)
@@ -94,7 +99,7 @@ export class Tables {
         if (!isInsert && !old) throw new UiError('refused', 'The record no longer exists. Nothing was written.');
         if (!isInsert && edit.revision !== null && old?.revision !== edit.revision)
           throw new UiError('conflict', 'The record has changed since it was read. Nothing was written.');
-        return change(access, { id, isInsert, next, ttlMs: undefined });
+        return change(access, { id, isInsert, next, ttlMs });
       };
       try {
         await inTransaction(engine, table, operation, {});

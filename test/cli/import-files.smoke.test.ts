@@ -65,7 +65,7 @@ describe('JSON Lines', () => {
     const allowing = (path: string) => jsonLines(path, { rounded: 'allow' });
     const line = (number: string) => `{"key":"a","value":[${number}]}`;
     expect(await read(line('0.10000000000000001'), allowing)).toEqual([{ key: 'a', value: '[0.1]' }]);
-    await expect(read(line('9007199254740993'), allowing)).rejects.toThrow(/as a string$/);
+    await expect(read(line('9007199254740993'), allowing)).rejects.toThrow(/as text$/);
   });
 
   it.each([
@@ -118,7 +118,7 @@ describe('JSON Lines', () => {
     ['{"key":"a","type":"set","groups":[]}', 'there is no field'],
     ['SET a b', 'a JSON object should begin'],
     ['{"key":"a","value":"b}', 'no closing quote'],
-    ['{"key":"a","value":"b"', 'has no end'],
+    ['{"key":"a","value":"b"', 'a } or a comma is missing'],
     ['{"key":"a" "value":"b"}', 'not valid JSON'],
     ['{"key":"a"}', 'either "value" or "valueBase64"'],
     ['{"key":"a","value":1}', 'should be a string'],
@@ -201,6 +201,8 @@ describe('the output of consul kv export', () => {
   it.each<readonly [string, Buffer]>([
     ...Object.entries(savedForms).map(([name, save]) => [name, save(file)] as const),
     ['gzip', gzipSync(file)],
+    ['a file with flags only in its first entry', Buffer.from(file.replace(/(?<="flags".*)"flags": 0,/gs, ''))],
+    ['a file with flags only in its last entry', Buffer.from(file.replace(/"flags": 0,(?=.*"flags")/gs, ''))],
     [
       "jq -c '.[]'",
       Buffer.from(
@@ -213,6 +215,15 @@ describe('the output of consul kv export', () => {
   ])('is decoded as %s', async (_, content) => {
     expect([await read(content, reader), problems]).toEqual([items, []]);
   });
+
+  it.each([
+    ['[{"key":"a","value":"true"},{"key":"b","value":"8080"}]', ['true', '8080']],
+    ['[{"key":"a","value":"YQ=="},{"key":"b","value":"x y"}]', ['YQ==', 'x y']],
+    ['[{"key":"a","type":"string","value":"YQ=="},{"key":"b","value":"Yg=="}]', ['YQ==', 'Yg==']],
+    ['{"key":"a","value":"YQ=="}\n{"key":"b","value":"Yg=="}', ['YQ==', 'Yg==']],
+    ['[{"key":"a","flags":0,"value":"YQ=="},{"key":"b/","value":null}]\n{"key":"c","value":"Yg=="}', ['a', '', 'Yg==']],
+  ])('is told from our own format in %s', async (content, values) =>
+    expect((await read(content, reader)).map((item) => 'value' in item && item.value)).toEqual(values));
 
   it('has its locks skipped, and other flags reported', async () => {
     const flagged = ['3304740253564472344', '16210313421097356768', '42', '43'].map((flags) =>
@@ -230,6 +241,8 @@ describe('the output of consul kv export', () => {
     [exported(entry('a', 'yes')), 'import that file unchanged'],
     [exported(entry('a', '', '0', ', "ttlMs": 5')), 'import that file unchanged'],
     [exported(entry('a', ''), entry('a', '', '0', ', "namespace": "b"')), 'line 7: this is a second namespace'],
+    [file.replaceAll('"flags": 0,', ''), 'add "flags": 0 to the first entry'],
+    ['[{"key":"a","value":"x y"},{"key":"b","flags":0,"value":""}]', 'an earlier one is not'],
     [file.slice(0, -2), 'cut short'],
     ['[{"LockIndex":0,"Key":"a","Flags":0,"Value":"YQ==","CreateIndex":1,"ModifyIndex":1}]', 'use: consul kv export'],
   ])('is refused as %j', async (content, message) => {

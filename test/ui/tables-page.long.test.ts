@@ -69,6 +69,18 @@ describe('Tables', () => {
     await eventually(() => page.evaluate('document.documentElement.scrollWidth')).toBe(360);
   });
 
+  it('adds an exported record with its TTL, and refuses a time that is none or has passed', async () => {
+    const table = await create('expiring', 1);
+    await button('Add').click();
+    await save({ ...user(1), '#expires': 'soon' });
+    await shows(alerts(), 'should be a time with a zone');
+    await save({ ...user(1), '#expires': '2001-01-01T00:00:00Z' });
+    await shows(alerts(), 'has passed');
+    await save({ ...user(1), '#expires': new Date(Date.now() + 3_600_000).toJSON() });
+    await eventually(() => table.get('u1')).toEqual(user(1));
+    expect(await db.command('TTL', 'expiring#r/u1')).toBeGreaterThan(3_000);
+  });
+
   it('shows markup as text, and preserves invisible characters in an edit', async () => {
     const table = await create('text', 1);
     const markup = '<img src=x onerror=alert(1)>';

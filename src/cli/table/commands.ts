@@ -1,5 +1,5 @@
 /** The command lines of `distributed table …`. */
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import type { Engine } from '../../client/core/engine.js';
 import { exitOnErrorWith } from '../../terminal/report.js';
 import { addAt, dbFlag } from '../at.js';
@@ -17,14 +17,6 @@ Examples:
   distributed table import app/users users.csv --definition ./tables.js --as-stored
 
 Exit codes: 0 done; 1 a record is missing, refused or damaged; 2 wrong usage; 3 error.`;
-
-function knownEncoding(name: string): string {
-  try {
-    return new TextDecoder(name).encoding;
-  } catch {
-    throw new InvalidArgumentError('It should be the name of an encoding, such as windows-1252, macintosh or gbk.');
-  }
-}
 
 export function addTable(program: Command, finish: (code: number) => void): void {
   const table = program
@@ -78,11 +70,11 @@ export function addTable(program: Command, finish: (code: number) => void): void
     .option('--no-quotes', 'read every quote in CSV as text')
     .option('--escapes', 'read the text format of PostgreSQL, with its backslash escapes')
     .option('--no-escapes', 'read every backslash in CSV as text')
-    .option('--no-totals', 'import the last row even if it looks like totals')
+    .option('--no-totals', 'import a row of totals as a record')
     .addOption(rounded())
     .addOption(withChoices(option('--repeated <row>', 'which of several rows with one id counts'), ['first', 'last']))
     .option('--types <list>', 'types of CSV columns, such as age:number,vip:boolean,tags:json')
-    .addOption(option('--encoding <name>', 'of a file that is not Unicode, such as windows-1252', knownEncoding))
+    .option('--encoding <name>', 'of a file that is not Unicode, such as windows-1252')
     .addOption(
       option('--replace', 'replace all fields of each record that exists, and keep its TTL').conflicts('ifAbsent'),
     )

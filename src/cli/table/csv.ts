@@ -4,7 +4,7 @@ import type { Fields } from '../../client/tables/layout.js';
 import { shellWord } from '../../client/tables/problems.js';
 import { setChild } from '../../client/tables/schema/differences.js';
 import { CliError, printNotice } from '../../terminal/report.js';
-import { BadObject } from '../../transfer/json-objects.js';
+import { BadObject } from '../../transfer/json/objects.js';
 import { nameOf } from '../../transfer/streams.js';
 import { type Column, columnIn, nullWords, valueIn } from './columns.js';
 import type { TableFlags } from './flags.js';
@@ -14,6 +14,7 @@ import { looksRounded, Totals } from './spreadsheets.js';
 export interface Row {
   readonly line: number;
   readonly fields: Fields;
+  readonly isJson?: true;
 }
 
 /** The flags that say what an ambiguous cell or row means. Without its flag, such a line is refused. */
@@ -144,27 +145,23 @@ export async function* csvRows(path: string, bytes: AsyncIterable<Buffer>, head:
       try {
         if (row.line < header.line) continue;
         checkQuotes(row, delimiter, target);
-        if (readRow) {
-          rows.push(readRow(row));
-          totals.add(
-            row.line,
-            row.cells.map(({ text }) => text),
-          );
-        } else readRow = rowReader(row, delimiter, target);
+        if (!readRow) readRow = rowReader(row, delimiter, target);
+        else if (target.totals !== false && totals.isNext(row.cells.map(({ text }) => text)))
+          throw new BadObject('this is a row of totals; remove it, or pass --no-totals if it is a record');
+        else rows.push(readRow(row));
       } catch (error) {
         throw error instanceof BadObject ? badLine(path, row.line, error.message) : error;
       }
     yield rows;
   }
-  const line = target.totals === false ? undefined : totals.line;
-  if (line)
-    throw badLine(path, line, 'this looks like a row of totals; remove it, or pass --no-totals if it is a record');
 }
 
 /** A quote within a cell is text. One at its start may enclose it, so that must be unambiguous. */
 function checkQuotes({ cells }: Cells, delimiter: string, { quotes }: Choices): void {
   if (cells.some(({ hasStrayQuote }) => hasStrayQuote)) throw new BadObject(badQuote);
-  if (quotes || cells.length === 1 || !cells.some(({ text, isQuoted }) => isQuoted && /[\r\n]/.test(text))) return;
+  // Only files with tabs commonly quote nothing. In all others, RFC 4180 decides.
+  if (quotes || delimiter !== '\t' || cells.length === 1) return;
+  if (!cells.some(({ text, isQuoted }) => isQuoted && /[\r\n]/.test(text))) return;
   const lines = cells
     .map(({ text }) => text)
     .join(delimiter)
@@ -204,15 +201,21 @@ function textOf({ name }: Column, cell: Cell, delimiter: string, { escapes, null
   throw new BadObject(`${where} reads differently in the text format of PostgreSQL; pass --escapes or --no-escapes`);
 }
 
-function readCell(column: Column, cell: Cell, delimiter: string, choices: Choices): unknown {
+/** Whether an unquoted cell may stand for null. NA is also Namibia, so it does only where it cannot be text. */
+function mayBeNull({ name, type }: Column, text: string, quotesAllText: boolean): boolean {
+  const isText = (type === 'text' || type === 'escaped') && !quotesAllText;
+  return nullWords.includes(text) && !(isText && (text === 'NA' || (text === 'NULL' && name === 'id')));
+}
+
+function readCell(column: Column, cell: Cell, delimiter: string, choices: Choices, quotesAllText: boolean): unknown {
   const { text, isQuoted } = cell;
   const nullWord = choices.null ?? (choices.escapes ? '\\N' : undefined);
   if (!isQuoted && text === nullWord) return null;
   const refuse = (what: string) => new BadObject(`the column ${JSON.stringify(column.name)} has ${what}`);
-  if (!isQuoted && nullWord === undefined && nullWords.includes(text))
+  if (!isQuoted && nullWord === undefined && mayBeNull(column, text, quotesAllText))
     throw refuse(`${text}; pass --null ${shellWord(text)} to read it as null, or --no-null if it is text`);
   const allowsRounding = choices.rounded === 'allow';
-  if (!allowsRounding && looksRounded(text))
+  if (!allowsRounding && looksRounded(text, column.type === 'number'))
     throw refuse(`${text}, which a spreadsheet may have rounded; write all digits, or pass --rounded allow`);
   const content = textOf(column, cell, delimiter, choices);
   return valueIn(column, content === '' && !isQuoted && !choices.escapes ? null : content, delimiter, allowsRounding);
@@ -223,6 +226,7 @@ function rowReader(header: Cells, delimiter: string, target: CsvTarget): (row: C
   const headings = positions.map((at) => header.cells[at]!.text.trim());
   const columns = target.columnsFor(headings);
   const width = positions.at(-1)! + 1;
+  const quotesAllText = header.cells.every(({ isQuoted }) => isQuoted);
   return ({ line, cells }) => {
     if (cells.length < width)
       throw new BadObject(`this row has ${cells.length} of the header's ${width} columns; complete it, or remove it`);
@@ -236,7 +240,10 @@ function rowReader(header: Cells, delimiter: string, target: CsvTarget): (row: C
       target.notices.add('ignoring the unnamed first column', line, () => '; give it a heading to import it');
     const fields: Fields = {};
     for (const [n, column] of columns.entries()) {
-      const value = readCell(column, cells[positions[n]!]!, delimiter, target);
+      const cell = cells[positions[n]!]!;
+      const value = readCell(column, cell, delimiter, target, quotesAllText);
+      if (cell.text === 'NA' && !cell.isQuoted && column.name !== 'id' && target.null === undefined)
+        target.notices.add('reading NA as text', line, () => '; for null, pass --null NA');
       if (value !== undefined) setChild(fields, column.name, value);
     }
     return { line, fields };

@@ -4,6 +4,7 @@ import { prefixRange } from '../../client/db/keys.js';
 import { type Transaction, targetOf } from '../../client/db/transaction.js';
 import type { Word } from '../../client/line-codec.js';
 import { rangePages } from '../../client/range.js';
+import { expiresField, withExpiry } from '../../client/tables/expires.js';
 import { type Fields, objectIn, recordKey } from '../../client/tables/layout.js';
 import { definitionOf, storedIndexes } from '../../client/tables/open.js';
 import { damaged } from '../../client/tables/problems.js';
@@ -18,9 +19,6 @@ import type { TableFlags } from './flags.js';
 const maxSnapshots = 5;
 /** Excel cuts a longer cell, and LibreOffice one of twice that length. */
 const maxCellLength = 32_767;
-
-/** An export adds this field to a record that has a TTL, and an import takes it away. */
-export const expiresField = '#expires';
 
 type RecordPage = {
   readonly entries: readonly (readonly [key: Buffer, value: Buffer | null, revision: number, ttlMs: number])[];
@@ -76,10 +74,9 @@ async function snapshotOf(engine: Engine, name: string, hasTtls: boolean): Promi
         if (!record) throw damaged(definitionOf(name), `${key}`, false);
         if (hasTtls && Object.hasOwn(record, expiresField))
           throw new CliError(
-            printable(`an import would take the field ${expiresField} of ${key} for a TTL; rename it`),
+            printable(`an import would take the field ${expiresField} of ${key} for a TTL; rename it, or pass --plain`),
           );
-        if (hasTtls && ttlMs >= 0) record[expiresField] = new Date(begunAtMs + ttlMs).toJSON();
-        records.add(record);
+        records.add(hasTtls ? withExpiry(record, ttlMs, begunAtMs) : record);
       }
       timer.refresh();
     }

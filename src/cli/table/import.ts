@@ -7,6 +7,7 @@ import { textCodec } from '../../client/db/codecs.js';
 import { Keys } from '../../client/db/keys.js';
 import { readyIndex } from '../../client/tables/access.js';
 import { DbTable } from '../../client/tables/db-table.js';
+import { withExpiry } from '../../client/tables/expires.js';
 import { type Fields, type Index, objectIn, recordKey } from '../../client/tables/layout.js';
 import { Load } from '../../client/tables/load.js';
 import { existsReason } from '../../client/tables/load-plan.js';
@@ -16,7 +17,8 @@ import { checkAgainstStored, replacementFrom } from '../../client/tables/schema/
 import { readInput } from '../../terminal/input.js';
 import { CliError, printable, printNotice } from '../../terminal/report.js';
 import { describeLoad, describeRefusal } from '../../transfer/import-tables.js';
-import { BadObject } from '../../transfer/json-objects.js';
+import { jsonMistakeIn } from '../../transfer/json/mistakes.js';
+import { BadObject } from '../../transfer/json/objects.js';
 import { newScratch } from '../../transfer/scratch.js';
 import { interruptible, pluralize, withProgress } from '../../transfer/streams.js';
 import { print } from '../verbs/output.js';
@@ -41,8 +43,10 @@ async function readRecord(): Promise<string> {
 export async function put(engine: Engine, flags: TableFlags, name: string, json?: string): Promise<number> {
   const source = json ?? (process.stdin.isTTY ? '' : await readRecord());
   const fields = objectIn(source);
-  if (!fields && source.trim() !== '')
-    throw new CliError(`put needs a JSON object, with double quotes around names and text: '{"id":"1"}'`, 2);
+  if (!fields && source.trim() !== '') {
+    const cause = jsonMistakeIn(source)?.text ?? 'this is not one object';
+    throw new CliError(printable(`${cause}; put needs a JSON object, such as '{"id":"1"}'`), 2);
+  }
   if (!fields) throw new CliError('put needs a JSON object: as an argument, or from a pipe or file', 2);
   const definition = await definitionFor(engine, flags, name);
   const validate = async () => {
@@ -57,7 +61,8 @@ export async function put(engine: Engine, flags: TableFlags, name: string, json?
   const load = await beginLoad(engine, { ...flags, replace: true }, definition, false);
   await load.write([record]);
   await load.finish();
-  if (load.counts.refused === 0) await print(jsonLine(record.fields));
+  const ttlMs = record.deadlineMs === undefined ? -1 : Math.max(0, record.deadlineMs - engine.now());
+  if (load.counts.refused === 0) await print(jsonLine(withExpiry(record.fields, ttlMs, Date.now())));
   return load.counts.refused > 0 ? 1 : 0;
 }
 

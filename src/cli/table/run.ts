@@ -1,6 +1,8 @@
 /** Runs `distributed table …`. Each function resolves with its exit code. */
 import type { Engine } from '../../client/core/engine.js';
+import { Access } from '../../client/tables/access.js';
 import { DbTable, openTable } from '../../client/tables/db-table.js';
+import { withExpiry } from '../../client/tables/expires.js';
 import { objectIn, recordKey } from '../../client/tables/layout.js';
 import { dropTable, sweepEntries } from '../../client/tables/lifecycle.js';
 import { definitionOf, storedIndexes, tableNames } from '../../client/tables/open.js';
@@ -45,8 +47,11 @@ export async function get(engine: Engine, { by }: TableFlags, name: string, key:
   const values = objectIn(key) ?? { [shape?.fields[0] ?? 'id']: key };
   if (shape && `${Object.keys(values).sort()}` !== `${shape.fields.toSorted()}`)
     throw new CliError(`--by ${by} needs a JSON object with the fields ${shape.fields.join(', ')}`, 2);
-  const record = await (by === undefined ? table.get(key) : table.getBy(by, values as Record<string, string>));
-  if (record) await print(jsonLine(record));
+  const found = await (by === undefined ? table.get(key) : table.getBy(by, values as Record<string, string>));
+  // A second read has the record together with its TTL.
+  const [stored] = found ? await new Access(engine, engine, definition).read([recordKey(name, found.id)]) : [];
+  const record = objectIn(stored?.text);
+  if (record) await print(jsonLine(withExpiry(record, stored!.ttlMs, Date.now())));
   else if (isTerminal) printNotice('there is no such record');
   return record ? 0 : 1;
 }

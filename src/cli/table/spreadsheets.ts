@@ -1,8 +1,10 @@
 /** Recognises what a spreadsheet does to a file: it rounds long numbers, and people add a row of totals. */
 
-/** Excel saves 12 or more digits as `1.76723E+12`. An export's own `1e+21` is exact. */
-export const looksRounded = (cell: string): boolean =>
-  cell.includes('+') && Number(/^-?\d(?:[.,]\d+)?e\+(\d+)$/i.exec(cell)?.[1]) >= 11 && cell !== `${Number(cell)}`;
+/** Excel saves 12 or more digits as `1.76723E+12`. Programs write a small e, and a number holds at most 16 digits. */
+export function looksRounded(cell: string, isNumber: boolean): boolean {
+  const exponent = Number(cell.includes('E+') && /^-?\d(?:[.,]\d+)?E\+(\d+)$/.exec(cell)?.[1]);
+  return exponent >= 11 && !(isNumber && exponent > 15);
+}
 
 const totalLabel =
   /^\s*((grand |sub)?total[es]?( (amount|sum|value))?|sum(me|a)?|gesamt\w*|ergebnis|totaal|итого|合计|合計)\s*([:(]|$)/i;
@@ -11,29 +13,13 @@ const totalLabel =
 const amountIn = (cell = ''): number => Number(cell) || Number(cell.replace(/\p{Sc}/gu, '').replace(',', '.'));
 
 export class Totals {
-  readonly #columns: { sum: number; count: number }[] = [];
-  /** The last row comes first. The one before it matters too, because a footer may follow the totals. */
-  #rows: readonly { readonly line: number; readonly cells: readonly string[] }[] = [];
+  readonly #sums: number[] = [];
 
-  add(line: number, cells: readonly string[]): void {
-    const [previous] = this.#rows;
-    for (const [at, cell] of previous?.cells.entries() ?? []) {
-      const value = /^[-\d\p{Sc}]/u.test(cell) && amountIn(cell);
-      if (!value) continue;
-      this.#columns[at] ??= { sum: 0, count: 0 };
-      this.#columns[at].sum += value;
-      this.#columns[at].count++;
-    }
-    this.#rows = previous ? [{ line, cells }, previous] : [{ line, cells }];
-  }
-
-  /** The line of a row of totals at the end of the file, if there is one. */
-  get line(): number | undefined {
-    const [last] = this.#rows;
-    // Two values add up to a third too often, as in 1, 2, 3.
-    const hasSum = this.#columns.some(
-      ({ sum, count }, at) => count > 2 && Math.abs(amountIn(last!.cells[at]) / sum - 1) < 1e-9,
-    );
-    return (hasSum ? last : this.#rows.find(({ cells }) => totalLabel.test(cells.find(Boolean) ?? '')))?.line;
+  /** Takes the next row. Returns whether it has the label of totals, and a cell that is the sum of those above it. */
+  isNext(cells: readonly string[]): boolean {
+    const amounts = cells.map((cell) => (/^[-\d\p{Sc}]/u.test(cell) && amountIn(cell)) || 0);
+    const hasSum = amounts.some((amount, at) => Math.abs(amount / this.#sums[at]! - 1) < 1e-9);
+    for (const [at, amount] of amounts.entries()) this.#sums[at] = (this.#sums[at] ?? 0) + amount;
+    return hasSum && totalLabel.test(cells.find(Boolean) ?? '');
   }
 }

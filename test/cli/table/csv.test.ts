@@ -153,14 +153,15 @@ it.each(['9007199254740993', '1e999', '1e-999'])('--rounded allow does not accep
 
 it.each<[string, RegExp, Partial<CsvTarget>, unknown]>([
   ['id,a\n1,NULL', /line 2: .*"a" has NULL; pass --null NULL/, { null: 'NULL' }, null],
-  ['id,a\n1,NA', /--no-null/, { null: false }, 'NA'],
+  ['id,a:number\n1,NA', /"a" has NA; pass --null NA/, { null: 'NA' }, null],
+  ['"id","a"\n"1",NA', /--no-null/, { null: false }, 'NA'],
   ['id\ta\n1\t\\N', /--null '\\N'/, { escapes: true }, null],
   ['id\ta\n1\t"C:\\\\temp\\t\\n', /a quote is not closed/, { escapes: true }, '"C:\\temp\t\n'],
   ['id\ta\n1\tC:\\\\temp', /line 2: .*--escapes/, { escapes: true }, 'C:\\temp'],
   ['id\ta\n1\tC:\\temp', /--no-escapes/, { escapes: false }, 'C:\\temp'],
   ['id,a\nx,1\nTotal,1\n,', /line 3: .*row of totals/, { totals: false }, '1'],
-  ['id,a\nx,0.1\ny,0.2\nz,0.4\nall,0.7', /line 5: .*--no-totals/, { totals: false }, '0.7'],
-  ['id;a\nx;1,5\ny;1,5\nz;2\nalle;5,00 €', /line 5: .*totals/, { totals: false }, '5,00 €'],
+  ['id,a\nx,0.1\ny,0.2\nz,0.4\nSum,0.7', /line 5: .*--no-totals/, { totals: false }, '0.7'],
+  ['id;a\nx;1,5\ny;1,5\nz;2\nSumme;5,00 €', /line 5: .*totals/, { totals: false }, '5,00 €'],
   ['id,a\nx,1\nTOTAL (1 item),1\nas of May,x', /line 3: .*totals/, { totals: false }, 'x'],
   ['id\ta\n1\t"x\n2\t24"', /line 2: quotes join lines/, { quotes: false }, '24"'],
   ['id\ta\n1\t"x\n2\t24"', /or else --quotes/, { quotes: true }, 'x\n2\t24'],
@@ -168,6 +169,40 @@ it.each<[string, RegExp, Partial<CsvTarget>, unknown]>([
 ])('%j is refused with %s, and read with %j', async (content, message, choices, value) => {
   await expect(read(content)).rejects.toThrow(message);
   expect((await read(content, undefined, choices)).at(-1)!.a).toBe(value);
+});
+
+it.each<[string, object]>([
+  ['id,a\nNA,NA\nNULL,x', [{ id: 'NA', a: 'NA' }, { id: 'NULL' }]],
+  ['id,a:number\n1,1\n2,2\n3,3\n6,6', [{ id: '1' }, { id: '2' }, { id: '3' }, { id: '6', a: 6 }]],
+  ['id,a\nShell,3\nTotal,5', [{ id: 'Shell' }, { id: 'Total', a: '5' }]],
+  ['id,a\n1,"Hello\nBest, Ann"', [{ a: 'Hello\nBest, Ann' }]],
+  ['id,a:number,b:number\n1,6.022E+23,1e+11', [{ a: 6.022e23, b: 1e11 }]],
+])('reads %j without a flag', async (content, records) => expect(await read(content)).toMatchObject(records));
+
+it.each([
+  ['windows-949', '8c63bee7b2e1', '똠양꿍'],
+  ['big5', '8862', '\u00ca\u0304'],
+  ['iso-8859-16', 'ba', 'ș'],
+])('reads %s as the Encoding Standard defines it', async (encoding, hex, id) =>
+  expect(await read(Buffer.from(`69640a${hex}`, 'hex'), encoding)).toEqual([{ id }]));
+
+it.each<[string, RegExp]>([
+  ['[{\n"id": "1",\n"a": "secret",\n}]', /line 3: .* at the field "a": remove the extra comma/],
+  ['{\n"id": "1"\n"a": "secret"}', /line 2: .* at the field "id": a comma is missing/],
+  ['{"id":"1","a":"24" secret"}\n', /line 1: .* at the field "a": .*quote within text/],
+  ['{"id":"1","a":"C:\\secret"}', /at the field "a": write a backslash as/],
+  ['{"id":"1","a":“secret”}', /at the field "a": .*straight double quotes/],
+  ['{"id":"1","a":None}', /at the field "a": .*true or null/],
+  ['{"id":"1",\u00a0"a":1}', /no-break space/],
+  ['{"id":"1", // a "secret\n"a":1}', /line 1: .*no comments/],
+  ['// secret\n[{"id":"1"}]', /line 1: JSON has no comments/],
+  ['{"id":"1"}\n{"id":"2"\n{"id":"3"}', /line 2: .*a } or a comma is missing/],
+  ['{"id":"1","a":"secret"', /has no end/],
+  ['{"id":"1","a":{"n":-12345678901234567890}}', /a number at the field "n" has too many digits/],
+  ['id,n:number\n1,12345678901234567890', /a number in the column "n" has too many digits/],
+])('names the place and the cause in %j, and quotes no value', async (content, message) => {
+  await expect(read(content)).rejects.toThrow(message);
+  await expect(read(content)).rejects.not.toThrow('secret');
 });
 
 it("with --null '\\N', only a possible escape needs a decision", async () => {

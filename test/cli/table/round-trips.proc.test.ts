@@ -12,12 +12,12 @@ import { clientUrl, withUsers } from './support.js';
 
 const has = (text: string) => expect.stringContaining(text);
 const load = 'table import app/users -';
-const define = (cwd: string, standard: string) =>
+const define = (cwd: string, standard: string, more = '') =>
   writeFileSync(
     join(cwd, 'shop.mjs'),
     `import { defineTable } from '${clientUrl}';
     export const Shop = defineTable('app/users', {
-      schema: { '~standard': { ${standard} } }, unique: { email: ['email'] }, retired: ['old'],
+      schema: { '~standard': { ${standard} } }, unique: { email: ['email'] }, retired: ['old'], ${more}
     });`,
   );
 const converting = `
@@ -115,6 +115,40 @@ it('put takes the TTL of an exported line', async () => {
   expect(await db.command('TTL', 'app/users#r/u1')).toBeGreaterThan(3_000);
 });
 
+it('get, piped to put, keeps the TTL', async () => {
+  const { db, users, run } = await withUsers(0);
+  await users.insert(userOf(1), { ttlMs: 3_600_000 });
+  const { stdout } = await run('table get app/users u1');
+  await run('table put app/users', (await run('table put app/users', stdout)).stdout);
+  expect((await run('set app/users#r/u1', stdout)).stderr).toContain('table put');
+  expect(await users.get('u1')).toEqual(userOf(1));
+  expect(await db.command('TTL', 'app/users#r/u1')).toBeGreaterThan(3_000);
+  await run('table put app/users', '{"id":"u1","#expires":"2099-01-31 13:00+01:00"}');
+  expect(await db.command('TTL', 'app/users#r/u1')).toBeGreaterThan(1e9);
+});
+
+it.each(['', ' --csv'])('an import of an export%s renews computed fields only in edited rows', async (flag) => {
+  const { cwd, users, run } = await withUsers(0);
+  define(cwd, 'validate: (row) => ({ value: { ...row, score: 2 } })', "computed: ['score']");
+  for (const id of ['gone', 'same', 'edited', 'newer']) await users.insert({ id, team: `of-${id}`, score: 1 });
+  const { stdout } = await run(`table export app/users${flag}`);
+  await users.delete('gone');
+  await users.put({ id: 'newer', team: 'x', score: 5 });
+  await run(`${load} --definition shop.mjs --replace`, stdout.replace('of-edited', 'new'));
+  const scores = Object.fromEntries((await all(users.list('id'))).map(({ id, score }) => [id, score]));
+  expect(scores).toEqual({ gone: 1, same: 1, edited: 2, newer: 1 });
+});
+
+it('the refusal of a JSON record names its real cause', async () => {
+  const { cwd, run } = await withUsers(1);
+  expect((await run(load, '{"ID":"a"}')).stderr).toContain('"id" is missing or empty; rename "ID"');
+  expect((await run(load, '{"users":[{"id":"a"}]}')).stderr).toContain('in its field "users"');
+  define(cwd, "validate: () => ({ issues: [{ message: 'must be a number', path: ['n'] }] })");
+  expect((await run(`${load} --definition shop.mjs`, '{"id":"a","n":"1"}')).stderr).toMatch(
+    /^(?!.*CSV).*must be a number/,
+  );
+});
+
 it('import and put with a definition do not convert a stored value again', async () => {
   const { cwd, users, run } = await withUsers(0);
   define(cwd, "validate: (row) => ({ value: { ...row, note: row.note === 'on' } })");
@@ -166,11 +200,11 @@ it('different rows with one id are refused, unless --repeated chooses one', asyn
 it('the flags for ambiguous cells reach the reader', { tags: 'slow' }, async () => {
   const { users, run } = await withUsers(1);
   for (const [flag, text, team] of [
-    ['--no-null', 'id,team\na,NA', 'NA'],
+    ['--no-null', 'id,team\na,NULL', 'NULL'],
     ['--escapes', 'id\tteam\na\tC:\\\\temp', 'C:\\temp'],
     ['--no-escapes', 'id\tteam\na\tC:\\temp', 'C:\\temp'],
-    ['--quotes', 'id,team\na,"x\nb,y"', 'x\nb,y'],
-    ['--no-totals', 'team,id\nTotal,a', 'Total'],
+    ['--quotes', 'id\tteam\na\t"x\nb\ty"', 'x\nb\ty'],
+    ['--no-totals', 'id,team\nb,1\nc,2\nTotal,3\na,4', '4'],
   ]) {
     expect(await run(`${load} --replace`, text), flag).toMatchObject({ code: 3, stderr: has(flag!) });
     expect(await run(`${load} --replace ${flag}`, text), flag).toMatchObject({ code: 0 });

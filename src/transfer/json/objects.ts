@@ -4,16 +4,26 @@
  * first line.
  */
 import { isUtf8 } from 'node:buffer';
-import { asUtf8, BadText } from '../base/text.js';
-import { CliError } from '../terminal/report.js';
-import { bytesOf, nameOf } from './streams.js';
+import { asUtf8, BadText } from '../../base/text.js';
+import { CliError, printable } from '../../terminal/report.js';
+import { bytesOf, nameOf } from '../streams.js';
+import { jsonMistakeIn } from './mistakes.js';
 
 export type JsonFields = Readonly<Record<string, unknown>>;
 
 /** What is wrong with an object. The reader adds the file and the line. */
-export class BadObject extends Error {}
+export class BadObject extends Error {
+  /** The lines of the object that precede the mistake. */
+  lines = 0;
+}
 
-const [LF, CR, QUOTE, BACKSLASH, OPEN, CLOSE, OPEN_ARRAY, CLOSE_ARRAY] = Buffer.from('\n\r"\\{}[]');
+/** The error for an object that is not JSON. `fallback` is its message if the mistake is none of the common ones. */
+function invalidJson(bytes: Buffer, fallback = 'this is not valid JSON; check its brackets, colons and commas') {
+  const { text = fallback, lines = 0 } = jsonMistakeIn(bytes.toString()) ?? {};
+  return Object.assign(new BadObject(printable(text)), { lines });
+}
+
+const [LF, CR, QUOTE, BACKSLASH, OPEN, CLOSE, OPEN_ARRAY, CLOSE_ARRAY, SLASH, HASH] = Buffer.from('\n\r"\\{}[]/#');
 /** Between objects: white space, a comma, a byte-order mark, a record separator, and Ctrl-Z. */
 const separators = new Set(Buffer.from(' \t\r\n,\ufeff\x1e\x1a'));
 
@@ -27,12 +37,12 @@ const otherFormats: readonly (readonly [string, string])[] = [
 export async function* readObjects<T>(
   path: string,
   maxBytes: number,
-  convert: (fields: JsonFields, source: Buffer, line: number) => T,
+  convert: (fields: JsonFields, source: Buffer, line: number, isInArray: boolean) => T,
   content = bytesOf(path),
 ): AsyncGenerator<T[]> {
   let objects: T[] = [];
   const splitter: Splitter = new Splitter(maxBytes, (bytes) =>
-    objects.push(convert(parse(bytes), bytes, splitter.firstLine)),
+    objects.push(convert(parse(bytes), bytes, splitter.firstLine, splitter.isInArray)),
   );
   let isFirst = true;
   try {
@@ -50,7 +60,7 @@ export async function* readObjects<T>(
     if (error instanceof BadText) throw new CliError(`${nameOf(path)}: ${error.message}`);
     if (!(error instanceof BadObject)) throw error;
     yield objects;
-    throw new CliError(`${nameOf(path)}, line ${splitter.firstLine}: ${error.message}`);
+    throw new CliError(`${nameOf(path)}, line ${splitter.firstLine + error.lines}: ${error.message}`);
   }
 }
 
@@ -59,8 +69,7 @@ function parse(bytes: Buffer): JsonFields {
   try {
     return JSON.parse(bytes.toString()) as JsonFields;
   } catch {
-    // Do not include JSON.parse's message: it quotes the input, which may be a secret.
-    throw new BadObject('this is not valid JSON; check its quotes, commas and backslashes');
+    throw invalidJson(bytes);
   }
 }
 
@@ -86,11 +95,16 @@ class Splitter {
     this.#onObject = onObject;
   }
 
+  get isInArray(): boolean {
+    return this.#arrayDepth > 0;
+  }
+
   push(chunk: Buffer): void {
     let start = 0;
     for (let at = 0; at < chunk.length; at++) {
       const byte = chunk[at]!;
       if (this.#isInString) {
+        if (byte === LF || byte === CR) throw invalidJson(Buffer.concat([...this.#pieces, chunk.subarray(start, at)]));
         this.#inString(byte);
         continue;
       }
@@ -107,16 +121,19 @@ class Splitter {
     this.#pieces.push(chunk.subarray(start));
     this.#heldBytes += chunk.length - start;
     if (this.#heldBytes > this.#maxBytes)
-      throw new BadObject(`this object does not end within ${this.#maxBytes / 1024 ** 2} MiB; close or split it`);
+      throw this.#unclosed(`this object does not end within ${this.#maxBytes / 1024 ** 2} MiB; close or split it`);
   }
 
   end(): void {
-    if (this.#depth > 0) throw new BadObject('this object has no end; a brace is missing, or the file is cut short');
+    if (this.#depth > 0) throw this.#unclosed('this object has no end; a brace is missing, or the file is cut short');
     if (this.#arrayDepth > 0) throw new BadObject('the array has no end; a ] is missing, or the file is cut short');
   }
 
+  #unclosed(fallback: string): BadObject {
+    return invalidJson(Buffer.concat(this.#pieces, Math.min(this.#heldBytes, 4 * 1024 ** 2)), fallback);
+  }
+
   #inString(byte: number): void {
-    if (byte === LF || byte === CR) throw new BadObject('a string has no closing quote; write a line break as \\n');
     if (this.#isEscaped) this.#isEscaped = false;
     else if (byte === BACKSLASH) this.#isEscaped = true;
     else if (byte === QUOTE) this.#isInString = false;
@@ -127,6 +144,7 @@ class Splitter {
     if (byte === OPEN) this.#depth = 1;
     else if (byte === OPEN_ARRAY) this.#arrayDepth++;
     else if (byte === CLOSE_ARRAY) this.#arrayDepth--;
+    else if (byte === SLASH || byte === HASH) throw new BadObject('JSON has no comments; remove this one');
     else if (!separators.has(byte)) throw new BadObject('a JSON object should begin here, with {');
   }
 
