@@ -3,7 +3,7 @@
  *
  * A reply that contains changes needs no read barrier, because the changes are committed. An empty reply says that the
  * client is up to date, which a partitioned node cannot know. So an empty reply is sent only after a barrier that began
- * when the wait had ended.
+ * when the wait had ended. A position that is still ahead after that barrier comes from another cluster.
  */
 import { countReply, sendLocalReply } from '../answer';
 import { conn, Connection, connSlot } from '../conn';
@@ -43,6 +43,11 @@ export function pollSlice(request: usize): bool {
     putErrorNumber(localOutcome(), 0, Err.COMPACTED, oldestRevision);
     return sendOutcome(c);
   }
+  const isAhead = w.after + min(w.skip, 1) > published();
+  if (isAhead && isConfirmed && front.readsAreStale == 0) {
+    putErrorNumber(localOutcome(), 0, Err.NOT_REACHED, published());
+    return sendOutcome(c);
+  }
   scanRing(w);
   const isTimedOut = w.deadline <= front.now;
   w.hasChange = false;
@@ -57,7 +62,10 @@ export function pollSlice(request: usize): bool {
   w.skip = scan.skip;
   if (scan.isTruncated) return false;
   if (!isTimedOut) return park(w);
-  return isConfirmed ? reply(c, w) : requestBarrier(c, w);
+  if (isConfirmed) return reply(c, w);
+  // With `--read stale`, only a read that shows time asks the leader.
+  if (isAhead) front.gatheringTime = 1;
+  return requestBarrier(c, w);
 }
 
 function park(w: Watcher): bool {

@@ -64,7 +64,25 @@ describe('CHANGES', () => {
     expect(sent.reply).toBeUndefined();
     await writer.ask('SET k new');
     expect(JSON.parse(await sent.answered()).changes).toEqual([['set', 'k', 'new', expect.any(Number)]]);
-    expect(await poll(follower, '9999 SKIP 2 k').answered()).toBe('{"revision":9999,"changes":[],"skip":2}');
+  });
+
+  it.each([
+    'quorum',
+    'stale',
+  ] as const)('tells a revision of another cluster from lag, with --read %s', async (read) => {
+    const { cluster, follower, writer, now, poll } = await started({ read });
+    for (const position of ['900000000', '900000000 WAIT 300', `${await now()} SKIP 2`])
+      expect(await poll(follower, `${position} k`).answered()).toMatch(/^ERR compacted this cluster has only reached /);
+    follower.host.pause();
+    await writer.ask('SET other 1');
+    const cursor = await now();
+    cluster.partition(follower);
+    follower.host.resume();
+    const sent = poll(follower, `${cursor + 2} k`);
+    await writer.ask('SET other 2');
+    await cluster.sleep(50);
+    cluster.heal();
+    expect(JSON.parse(await sent.answered())).toEqual({ revision: cursor + 2, changes: [] });
   });
 
   it.each([
@@ -118,7 +136,7 @@ describe('CHANGES', () => {
     const [behind, ahead] = [cursor, 1e9].map((after) => poll(follower, `${after} WAIT 60000 k`));
     cluster.heal();
     const floor = Number(/^ERR compacted .* revision (\d+);/.exec(await behind!.answered())![1]);
-    expect(await ahead!.answered()).toBe('{"revision":1000000000,"changes":[]}');
+    expect(await ahead!.answered()).toMatch(/^ERR compacted this cluster has only reached /);
     await now(follower);
     const { changes } = JSON.parse(await poll(leader, `${floor} k`).answered());
     expect(JSON.parse(await poll(follower, `${floor} k`).answered()).changes).toEqual(changes);
