@@ -19,6 +19,8 @@ export interface Clock {
   monotonic(): number;
   /** Like `monotonic`, but it also counts a suspension of the machine. Setting the wall clock does not move it. */
   elapsed(): number;
+  /** The machine's present boot, and its uptime including suspensions. Undefined if the system names no boots. Slow. */
+  boot(): { readonly id: string; readonly uptimeMs: number } | undefined;
   /**
    * The wall clock in milliseconds since the Unix epoch. It may jump. Of all deadlines, only those given as Unix times
    * depend on it.

@@ -1,5 +1,6 @@
 /** The real clock, timers and randomness for the interfaces in env.ts. */
 import { randomFillSync } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 // `performance` is imported because the global is a getter, which every clock reading would call.
 import { performance } from 'node:perf_hooks';
@@ -48,9 +49,19 @@ function elapsed(): number {
   return now + sleptMs;
 }
 
+/** Only Linux has this file. */
+function boot(): ReturnType<Clock['boot']> {
+  try {
+    return { id: readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim(), uptimeMs: uptime() * 1_000 };
+  } catch {
+    return undefined;
+  }
+}
+
 export const realClock: Clock = {
   monotonic: () => performance.now(),
   elapsed,
+  boot,
   wall: () => Date.now(),
   cpu,
 };

@@ -7,13 +7,13 @@
  *  8  u64  index
  * 16  u64  term
  * 24  u64  log time, ms: stamped by the leader, never lower than that of the entry before
- * 32  u64  the leader's wall clock, ms since the Unix epoch, for deadlines that are dates. It may be slightly ahead
+ * 32  u64  the leader's wall clock, ms since the Unix epoch, for deadlines that are dates. It may be ahead
  * 40  u32  payload length, bytes
  * 44  u32  CRC32C of the payload
  * 48  u8   type: 0 no-op, 1 data, 2 config, 3 round
  * 49  u8   format of the record: 1
  * 50  u16  flags: 0
- * 52  u32  wall lead: by how many ms that wall clock is ahead; 0 below data version 13. Applying ignores it
+ * 52  u32  wall lead: by how many ms that wall clock is ahead, as by a pending outage. Applying ignores it
  * 56  u64  reserved: 0
  * 64  payload
  * ```

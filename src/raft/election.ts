@@ -49,6 +49,7 @@ export class Election {
     // A sole voter campaigns at once, unless it still hears from the leader that is making it the sole voter.
     const isSoleVoter = this.#memberships.quorum.isSoleVoter(this.#config.id) && !this.#hasLeader();
     if (hasTimedOut || isSoleVoter) this.campaign();
+    else if (this.#campaign?.pre) this.#countVote(this.#campaign, this.#config.id, true);
   }
 
   /** See `Raft.campaign`. */
@@ -147,8 +148,8 @@ export class Election {
   #countVote(campaign: Campaign, from: NodeId, granted: boolean): void {
     const result = campaign.count(from, granted, this.#memberships.quorum);
     if (result === 'lost') this.becomeFollower(this.term, 0);
-    else if (result === 'won' && campaign.pre) this.#requestVotes(false, false);
-    else if (result === 'won') this.#becomeLeader();
+    else if (result === 'won' && !campaign.pre) this.#becomeLeader();
+    else if (result === 'won' && !this.#config.delaysElection?.()) this.#requestVotes(false, false);
   }
 
   #becomeLeader(): void {

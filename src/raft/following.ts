@@ -7,7 +7,7 @@
  * not have.
  */
 import { assert } from '../base/assert.js';
-import { failInvariant } from './invariant.js';
+import { ContradictedEntriesError, failInvariant } from './invariant.js';
 import type { LogView } from './log-view.js';
 import type { AppendRequest } from './types.js';
 
@@ -70,8 +70,8 @@ export class Following {
     }
     const { term } = request.entries[skipCount - 1]!;
     if (term !== prevTerm)
-      failInvariant(
-        `leader ${request.from} has term ${term} at ${prevIndex}, but this node's snapshot has term ${prevTerm}`,
+      throw new ContradictedEntriesError(
+        `raft invariant: leader ${request.from} has term ${term} at ${prevIndex}, but this node's snapshot has term ${prevTerm}`,
       );
     return { ...request, prevIndex, prevTerm, entries: request.entries.slice(skipCount) };
   }
@@ -96,8 +96,8 @@ export class Following {
    */
   conflictHint({ from, prevIndex, prevTerm }: AppendRequest, commit: number): number {
     if (prevIndex <= commit) {
-      failInvariant(
-        `leader ${from} has term ${prevTerm} at ${prevIndex}, but this node has that entry committed with term ${this.#log.term(prevIndex)}`,
+      throw new ContradictedEntriesError(
+        `raft invariant: leader ${from} has term ${prevTerm} at ${prevIndex}, but this node has that entry committed with term ${this.#log.term(prevIndex)}`,
       );
     }
     return this.#log.lastWithTerm(commit, Math.min(prevIndex, this.#log.lastIndex), prevTerm);

@@ -14,6 +14,9 @@ class RaftInvariantError extends InvariantError {
  */
 export class LostEntriesError extends RaftInvariantError {}
 
+/** Thrown when the leader's log contradicts entries that this node has committed: a majority has lost them. */
+export class ContradictedEntriesError extends RaftInvariantError {}
+
 /**
  * Throws a RaftInvariantError, which stops the node. `text` tells the operator what was found and what was expected.
  */

@@ -18,7 +18,7 @@
  * write would mark the third entry as durable, although a crash would leave the second entry on disk.
  */
 import { assert } from '../base/assert.js';
-import { failInvariant } from './invariant.js';
+import { ContradictedEntriesError, failInvariant } from './invariant.js';
 import type { Memberships } from './membership.js';
 import type { Entry, LogReader } from './types.js';
 
@@ -138,8 +138,8 @@ export class LogView {
     if (at === entries.length) return;
     const first = entries[at]!.index;
     if (first <= immutableIndex) {
-      failInvariant(
-        `the leader replaces entry ${first} by one of term ${entries[at]!.term}, but entries up to ${immutableIndex} must not change`,
+      throw new ContradictedEntriesError(
+        `raft invariant: the leader replaces entry ${first} by one of term ${entries[at]!.term}, but entries up to ${immutableIndex} must not change`,
       );
     }
     if (first <= this.lastIndex) this.#truncate(first);

@@ -14,7 +14,7 @@ import { ListenError } from '../env/env.js';
 import type { Log } from '../log/log.js';
 import type { Crc32c } from '../log/types.js';
 import { formatAddress } from '../protocol/address.js';
-import { LostEntriesError } from '../raft/invariant.js';
+import { ContradictedEntriesError, LostEntriesError } from '../raft/invariant.js';
 import { acquireWithRetry, checkFlags, isInUse, openDataDir, ownAddress, withJoin } from '../replica/data-directory.js';
 import { arenaBytes, ringBytes, softHeapBytes } from '../replica/health/memory.js';
 import { Links } from '../replica/links.js';
@@ -277,7 +277,7 @@ export class NodeRuntime implements ReplicaHost {
   /** Called when an error has stopped the node. */
   #fail(error: Error): void {
     if (!(error instanceof LostEntriesError)) {
-      this.#end(error);
+      this.#end(error instanceof ContradictedEntriesError ? this.#explainContradiction(error) : error);
       return;
     }
     const stop = (voters: number): void => this.#end(this.#markOldCopy(error, voters));
@@ -286,6 +286,17 @@ export class NodeRuntime implements ReplicaHost {
     // next.
     if (knownVoters > 2) stop(knownVoters);
     else this.choice.clusterDiscovery.countVoters(stop);
+  }
+
+  #explainContradiction({ message }: ContradictedEntriesError): Error {
+    const { id, dataDir } = this.options;
+    return new NodeError(
+      `node ${id} stops, because ${dataDir} has acknowledged writes that the leader lacks (${message}): ` +
+        'the other members run on an old copy of a data directory, or on disks that have lost writes. ' +
+        `To keep these writes and lose the later ones, stop all nodes and run \`distributed recover --data-dir ${dataDir}\`. ` +
+        'To give them up, start this node with an empty directory',
+      'no-place',
+    );
   }
 
   #end(reason: Error): void {
@@ -325,6 +336,7 @@ export class NodeRuntime implements ReplicaHost {
     this.#stopPromise ??= (async () => {
       this.#listener.close();
       await this.node.stop();
+      this.replica.commitNote.stop();
       await this.#close();
     })();
     return this.#stopPromise;

@@ -33,6 +33,7 @@ interface Expected {
     readonly cursorAfterThree: string;
   };
   readonly jobs?: Readonly<Record<'stream' | 'group' | 'dead' | 'error' | 'waiting', string> & { texts: string[] }>;
+  readonly coordination?: Readonly<Record<'lock' | 'semaphore' | 'lease' | 'first' | 'second' | 'token', string>>;
   readonly version: number;
   readonly user?: { readonly name: string; readonly password: string; readonly reads: string };
   readonly ruled?: {
@@ -64,10 +65,15 @@ const expectedOf = (release: string): Expected =>
  * which is part of the state. On a busy machine that can come first, and then this begins again.
  */
 async function open(release: string, store: string, version: number): Promise<{ node: NodePlace; status: Status }> {
+  // The time since the data was written would count as an outage.
+  const { made } = expectedOf(release);
+  const nodeArgs = made
+    ? ['--import', new URL(`../support/shifted-clock.mjs?ms=${made * 1_000}`, import.meta.url).href]
+    : [];
   for (;;) {
     const directory = join(temporaryDirectory(), 'node');
     unpack(release, 'folder', directory);
-    const node = new NodePlace({ id: 1, port: await freePort(), directory, args: ['--store', store] });
+    const node = new NodePlace({ id: 1, port: await freePort(), directory, nodeArgs, args: ['--store', store] });
     await node.start();
     // A read waits until the whole log is applied.
     const client = await Client.connect(node.address);
@@ -150,6 +156,21 @@ async function expectTable(node: NodePlace, { table }: Expected): Promise<void> 
   await db.close();
 }
 
+async function expectCoordination(node: NodePlace, { coordination }: Expected): Promise<void> {
+  if (!coordination) return;
+  const { lock, semaphore, lease, first, second, token } = coordination;
+  const db = connectTo(node);
+  const acquire = (name: string, id: string, ...options: string[]) =>
+    db.command<[number] | null>('ACQUIRE', name, id, '60000', ...options);
+  const third = 'c'.repeat(32);
+  expect([await acquire(lock, third), await acquire(semaphore, third, 'PERMITS', '2')]).toEqual([null, null]);
+  expect([(await acquire(lock, first))?.[0], await acquire(lock, second, 'WAIT', '0')]).toEqual([Number(token), null]);
+  expect(await db.command('RENEW', first, '60000', lock, semaphore, lease)).toBe(3);
+  expect(await db.command('RELEASE', first, lock)).toBe(1);
+  expect((await acquire(lock, second))?.[0]).toBeGreaterThan(Number(token));
+  await db.close();
+}
+
 /** It has to wait for the data version to rise. */
 async function expectWritingScript({ port }: NodePlace): Promise<void> {
   const redis = new RespConnection(port);
@@ -196,6 +217,7 @@ it.each(
     if (store === 'wasm') await expectCollections(node, expected);
     if (store === 'wasm') await expectTable(node, expected);
     if (store === 'wasm') await expectJobs(node, expected);
+    if (store === 'wasm') await expectCoordination(node, expected);
     if (store === 'wasm') await expectUserAndScript(node, expected);
     if (store === 'wasm') await expectCommandRules(node, expected);
     expect(await client.session(expected.session)).toBe(expected.session);

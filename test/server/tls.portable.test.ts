@@ -145,7 +145,7 @@ describe('the certificate of a node', () => {
     const network = fake<Network>({ tls: { expires: 100 * dayMs } });
     let now = 0;
     const lines: string[] = [];
-    const clock = { monotonic: () => now, wall: () => now, elapsed: () => 0, cpu: () => 0 };
+    const clock = { monotonic: () => now, wall: () => now, elapsed: () => 0, boot: () => undefined, cpu: () => 0 };
     const expiry = new CertificateExpiry({ clock, network }, (_, text) => lines.push(text));
     for (; now < 102 * dayMs; now += dayMs / 4) expiry.tick();
     expect(lines).toHaveLength(30);
@@ -158,7 +158,7 @@ describe('the certificate of a node', () => {
   it('the expiry warning names the CA if the CA certificate expires first', () => {
     const network = fake<Network>({ tls: { expires: 1_000, expiringAuthority: 'company' } });
     const lines: string[] = [];
-    const clock = { monotonic: () => 0, wall: () => 0, elapsed: () => 0, cpu: () => 0 };
+    const clock = { monotonic: () => 0, wall: () => 0, elapsed: () => 0, boot: () => undefined, cpu: () => 0 };
     new CertificateExpiry({ clock, network }, (_, text) => lines.push(text)).tick();
     expect(lines).toEqual([expect.stringMatching(/^the certificate of company, a CA of this node, expires/)]);
   });
@@ -278,7 +278,7 @@ describe('the certificate of a client', () => {
   ])('a certificate valid for %i days causes a daily warning in its last %i days while its client stays connected', (days, warnings) => {
     let now = 0;
     const lines: string[] = [];
-    const clock = { monotonic: () => now, wall: () => now, elapsed: () => 0, cpu: () => 0 };
+    const clock = { monotonic: () => now, wall: () => now, elapsed: () => 0, boot: () => undefined, cpu: () => 0 };
     const certificates = new ClientCertificates(clock, (_, text) => lines.push(text));
     const certificate = { ...ofClient, begins: 0, expires: days * dayMs, isOfNodes: true, isFor: () => false };
     const socket = { remote: 'app:1', encryption: { certificate, fault: undefined } };

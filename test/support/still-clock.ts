@@ -1,4 +1,10 @@
 import type { Clock } from '../../src/env/env.js';
 
 /** With this clock only steps end a run, however busy the machine is. */
-export const stillClock: Clock = { monotonic: () => 0, elapsed: () => 0, wall: () => 0, cpu: () => 0 };
+export const stillClock: Clock = {
+  boot: () => undefined,
+  monotonic: () => 0,
+  elapsed: () => 0,
+  wall: () => 0,
+  cpu: () => 0,
+};

@@ -12,6 +12,8 @@ export interface Scenario {
   readonly pauseMs: number;
   /** The duration of the faults, in simulated ms. */
   readonly ms: number;
+  /** No fault begins within this time before the end, which would cut it short. Default: 0. */
+  readonly quietMs?: number;
   /** What differs from `plainCluster`, or must not be left to the seed. */
   readonly plan?: Partial<Omit<Plan, 'seed' | 'workloads' | 'ms' | 'options' | 'faults'>>;
   readonly options?: Partial<Plan['options']>;
@@ -53,11 +55,14 @@ export function planOfScenario(scenario: Scenario, seed: number | string, only?:
   };
 }
 
-function cycleOfFaults({ faults: kinds, lastsMs, pauseMs, ms }: Scenario, seed: number | string): PlannedFault[] {
+function cycleOfFaults(
+  { faults: kinds, lastsMs, pauseMs, ms, quietMs = 0 }: Scenario,
+  seed: number | string,
+): PlannedFault[] {
   const random = new SeededRandom(`${seed}/cycle`);
   const about = (mean: number): number => mean * random.between(0.75, 1.25);
   const faults: PlannedFault[] = [];
-  for (let at = about(pauseMs); at < ms; at += faults.at(-1)!.lasts + about(pauseMs)) {
+  for (let at = about(pauseMs); at < ms - quietMs; at += faults.at(-1)!.lasts + about(pauseMs)) {
     const number = faults.length;
     faults.push({ number, kind: kinds[number % kinds.length]!, at, lasts: about(lastsMs), seed: random.word() });
   }

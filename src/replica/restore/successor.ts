@@ -9,6 +9,7 @@
  * - *Revision.* The old cluster's highest revision is unknown, and two restores of one file must not reuse revisions.
  *   So revisions restart at the number of microseconds since 2025, which grows faster than any cluster writes.
  * - *Log time.* It advances by the time since the state's date, so that old locks and sessions do not come back.
+ *   The time until the node starts counts as an outage.
  *
  * Invariant: after a crash at any point, the directory has its old content or the whole new one (replacement.ts).
  */
@@ -28,8 +29,10 @@ import { arenaBytes, heapBytes, inMiB } from '../health/memory.js';
 import { successorId } from '../membership/lineage.js';
 import { formatMembers, pendingAddress, toInitialMembers } from '../membership/members.js';
 import { versionIn } from '../membership/versions.js';
+import { encodeNote } from '../sector-note.js';
 import { LoadProgress } from '../snapshots/progress.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from '../snapshots/snapshot-meta.js';
+import { clockWords } from '../time/member-clock.js';
 import { type AddedRecord, rewrite } from './rewrite.js';
 
 /** 2025-01-01. A restored cluster's first revision is the number of microseconds since this date. */
@@ -157,6 +160,8 @@ async function build(env: Env, options: SuccessorOptions, source: Source) {
     log.found({ clusterId: Buffer.from(cluster, 'hex'), members: [initialMember] });
     log.saveVote({ term: source.start?.term ?? FIRST_TERM, vote: 0, starts: 0 });
     const { revision, keys } = await writeSnapshot(env, log, source, new LoadProgress(env.clock, options.log));
+    const { term, logTime } = log.snapshot!;
+    writeAtomically(disk, directory, 'clock', encodeNote(clockWords(env.clock, term, logTime), store.crc32c));
     writeAtomically(disk, directory, 'restored', Buffer.from(['new', kind, store.stats().stateHash].join('\n')));
     return { id, cluster, revision, keys };
   } finally {

@@ -6,18 +6,36 @@
  * does the time for which a long request holds it (src/executor/long/reservations.ts). A long one counts as far as a
  * majority has measured it (outages.ts).
  *
+ * Nobody can renew a lease during an outage, so the leader must extend the leases before it counts one
+ * (src/executor/leases.ts). Until then the outage is *pending*: log time stands still, and no client is served. The
+ * entries meanwhile carry the outage as their wall lead, so it survives the death of this leader.
+ *
  * Invariant: between two stamps, no more log time passes than real time, whichever nodes stamp them, as long as their
- * clocks run equally fast, and the wall clocks of a majority do not jump while their nodes are stopped. This holds
+ * clocks run equally fast, and the wall clocks of a majority do not move forward across a reboot. This holds
  * because a node never receives an entry before it was stamped. So no key expires too early.
  */
 import type { Clock } from '../../env/env.js';
 import { isCorrupt } from '../../log/files.js';
 import type { Log } from '../../log/log.js';
 import { type Header, readHeader, stampedMs } from '../../log/record.js';
-import { maxPauseMs } from './outages.js';
+import { type EntryTime, maxPauseMs } from './outages.js';
 
 /** The wall time in entries may run this many ms ahead of the real clock before it is resynchronized. */
 const wallJitterMs = 10;
+
+/** The highest wall lead that a header can hold. */
+const maxLeadMs = 2 ** 32 - 1;
+
+/** The times of an entry, in ms (src/log/record.ts). */
+export type Stamp = Pick<Header, 'logTime' | 'wall' | 'wallLead'>;
+
+const pendingIn = ({ wallLead }: Stamp): number => (wallLead > maxPauseMs ? wallLead : 0);
+
+/** The times that an entry would have if its pending outage had been counted. */
+export function countedTimeOf(header: Stamp & Pick<Header, 'term'>): EntryTime {
+  const pendingMs = pendingIn(header);
+  return { term: header.term, logTime: header.logTime + pendingMs, wall: header.wall - pendingMs };
+}
 
 /** The part of the log that log time needs. */
 type TimedLog = Pick<Log, 'firstIndex' | 'lastIndex' | 'term' | 'entries' | 'snapshot'>;
@@ -25,11 +43,12 @@ type TimedLog = Pick<Log, 'firstIndex' | 'lastIndex' | 'term' | 'entries' | 'sna
 export class LogTime {
   readonly #clock: Pick<Clock, 'monotonic' | 'wall'>;
   readonly #log: TimedLog;
-  readonly #majorityTime: () => number;
+  readonly #measureOutage: () => number;
   #term = 0;
   /** Log time minus monotonic time, for this term, ms. */
   #offset = 0;
   #now = 0;
+  #pendingMs = 0;
   /** The log time pauses when it reaches this value. */
   #holdLogTime = Number.POSITIVE_INFINITY;
   /** Log time of the last entry. */
@@ -37,8 +56,6 @@ export class LogTime {
   #previousStamp = 0;
   /** Wall clock minus log time in the last entry, ms. */
   #wallOffset = 0;
-  /** The real wall clock at the last stamp. */
-  #realWallMs = 0;
   /**
    * The index and term of the log's last entry at the latest leader contact, when that entry was first seen (`since`),
    * and the time of that contact (`heardAt`).
@@ -48,20 +65,37 @@ export class LogTime {
   /** The last result of `wallAt`. */
   readonly #cachedWall = { index: 0, wall: 0 };
 
-  /** `majorityTime` returns the log time that a majority has reached by its own clocks, or 0. */
-  constructor(clock: Pick<Clock, 'monotonic' | 'wall'>, log: TimedLog, majorityTime: () => number) {
-    this.#majorityTime = majorityTime;
+  /** `measureOutage` returns the outage since `servedUntil` that a majority has measured, or 0. */
+  constructor(clock: Pick<Clock, 'monotonic' | 'wall'>, log: TimedLog, measureOutage: () => number) {
+    this.#measureOutage = measureOutage;
     this.#clock = clock;
     this.#log = log;
   }
 
   /** The present log time, ms, of this node as the leader of `term`. No later entry of the term has a lower stamp. */
   now(term: number): number {
-    if (term !== this.#term) this.#begin(term);
+    if (term !== this.#term) this.begin(term);
+    if (this.#pendingMs > 0) return this.#now;
     const monotonicMs = this.#clock.monotonic();
     this.#offset = Math.min(this.#offset, this.#holdLogTime - monotonicMs + 0.5);
     this.#now = Math.max(this.#now, Math.floor(monotonicMs + this.#offset));
     return this.#now;
+  }
+
+  /** The outage that this node, as the leader of `term`, has not counted yet; ms. */
+  pendingMs(term: number): number {
+    if (term !== this.#term) this.begin(term);
+    return this.#pendingMs;
+  }
+
+  countOutage(): void {
+    this.#now += this.#pendingMs;
+    this.#offset = this.#now - this.#clock.monotonic();
+    this.#pendingMs = 0;
+  }
+
+  get isHeld(): boolean {
+    return this.#holdLogTime !== Number.POSITIVE_INFINITY;
   }
 
   /** Pauses the log time of `term` once it reaches `logTime`. Pass Infinity to remove the hold. */
@@ -73,42 +107,32 @@ export class LogTime {
   /** Jumps ahead to `logTime`, or returns false if a hold prevents it. This breaks the invariant: test servers only. */
   skipTo(term: number, logTime: number): boolean {
     const now = this.now(term);
-    if (logTime > this.#holdLogTime) return false;
+    if (logTime > this.#holdLogTime || this.#pendingMs > 0) return false;
     this.#offset += Math.max(0, logTime - now);
     return true;
   }
 
-  /** Returns the log time in ms for a new entry of `term`, and records it as the last stamp. */
-  stamp(term: number): number {
+  /**
+   * Returns the times for a new entry of `term`, and records them as the last stamp. The offset of the wall clock from
+   * log time is kept constant, so an absolute expiry time reads back unchanged. It is never behind the real clock, so
+   * such a key never lives longer than requested.
+   */
+  stamp(term: number): Stamp {
     // The wall clock is read first, so a pause between the two readings cannot make it seem ahead.
     const wall = this.#clock.wall();
     const now = this.now(term);
     this.#previousStamp = this.#lastStamp;
     this.#lastStamp = now;
-    this.#realWallMs = wall;
     const aheadMs = this.#lastStamp + this.#wallOffset - wall;
     // Add 1 ms of slack, because the two clocks tick at different moments.
     if (aheadMs < 0 || aheadMs > wallJitterMs) this.#wallOffset = wall - this.#lastStamp + 1;
-    return this.#lastStamp;
+    const wallLead = Math.min(this.#pendingMs, maxLeadMs) || now + this.#wallOffset - wall;
+    return { logTime: now, wall: wall + wallLead, wallLead };
   }
 
   /** Undoes the last `stamp`, which no entry has used. */
   unstamp(): void {
     this.#lastStamp = this.#previousStamp;
-  }
-
-  /**
-   * The wall-clock time in ms for the last stamped entry. Its offset from log time is kept constant, so an absolute
-   * expiry time reads back unchanged. It is never behind the real clock, so such a key never lives longer than
-   * requested.
-   */
-  wall(): number {
-    return this.#lastStamp + this.#wallOffset;
-  }
-
-  /** By how many ms `wall` is ahead of the real wall clock at the last stamp: 0 to `wallJitterMs`. */
-  wallLead(): number {
-    return this.wall() - this.#realWallMs;
   }
 
   /**
@@ -147,6 +171,9 @@ export class LogTime {
       contact.index = this.#log.lastIndex();
       contact.term = this.#log.term(contact.index);
       contact.since = now;
+    } else if (now - contact.heardAt > maxPauseMs) {
+      // The gap was an outage. A heartbeat may have waited in a socket while this node stood still.
+      contact.since += now - contact.heardAt;
     }
     contact.heardAt = now;
   }
@@ -157,23 +184,33 @@ export class LogTime {
     return index === this.#log.lastIndex() && term === this.#log.term(index);
   }
 
-  #begin(term: number): void {
-    const lastEntry = this.lastEntry();
-    this.#lastStamp = lastEntry.logTime;
-    this.#wallOffset = lastEntry.wall - lastEntry.logTime;
-    this.#now = this.#lastStamp;
-    if (this.#isLogUnchanged()) this.#now += Math.floor(this.#leaderContact.heardAt - this.#leaderContact.since);
-    const majorityTime = this.#majorityTime();
-    if (majorityTime > this.#now + maxPauseMs) this.#now = majorityTime;
+  /** The log time up to which a leader is known to have served. */
+  get servedUntil(): number {
+    const last = this.#lastHeader();
+    const { since, heardAt } = this.#leaderContact;
+    return last.logTime + (this.#isLogUnchanged() && pendingIn(last) === 0 ? Math.floor(heardAt - since) : 0);
+  }
+
+  /** Continues from `servedUntil`. A new term does so by itself. */
+  begin(term: number): void {
+    const last = this.#lastHeader();
+    this.#lastStamp = last.logTime;
+    this.#wallOffset = last.wall - last.logTime;
+    this.#now = this.servedUntil;
+    this.#pendingMs = Math.max(pendingIn(last), this.#measureOutage());
     this.#offset = this.#now - this.#clock.monotonic();
     this.#term = term;
     this.#holdLogTime = Number.POSITIVE_INFINITY;
   }
 
   /** The times of the log's last entry. If that is the last one of a snapshot, its wall clock is not known. */
-  lastEntry(): Pick<Header, 'term' | 'logTime' | 'wall'> {
+  lastEntry(): EntryTime {
+    return countedTimeOf(this.#lastHeader());
+  }
+
+  #lastHeader(): Stamp & Pick<Header, 'term'> {
     const { term = 0, logTime = 0 } = this.#log.snapshot ?? {};
-    return this.#headerAt(this.#log.lastIndex()) ?? { term, logTime, wall: 0 };
+    return this.#headerAt(this.#log.lastIndex()) ?? { term, logTime, wall: 0, wallLead: 0 };
   }
 
   #headerAt(index: number): Header | undefined {

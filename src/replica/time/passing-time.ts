@@ -21,9 +21,12 @@ import type { ClusterSpace } from '../health/free-space.js';
 import type { ReplicaCore } from '../host.js';
 import type { Rejoining } from '../membership/rejoining.js';
 
-interface Dependencies extends Pick<ReplicaCore, 'store'> {
+interface Dependencies extends Pick<ReplicaCore, 'store' | 'now'> {
   readonly application: Pick<Application, 'hasExpiringFields'>;
-  readonly consensus: Pick<Consensus, 'leading' | 'raft' | 'sendToPeer' | 'proposeEmpty' | 'logTime'>;
+  readonly consensus: Pick<
+    Consensus,
+    'leading' | 'raft' | 'sendToPeer' | 'proposeEmpty' | 'logTime' | 'pendingOutageMs'
+  >;
   readonly freeSpace: Pick<ClusterSpace, 'refuses'>;
   readonly rejoining: Pick<Rejoining, 'refusesClients'>;
 }
@@ -33,9 +36,13 @@ const maxAgeMs = 100;
 const maxAgeOnFullDisksMs = 10_000;
 /** How often an idle leader records the log time. With one tick a second, a crash extends TTLs by at most 4 s. */
 const recordEveryMs = 3_000;
+/** The longest that reads wait for an entry with a recent log time. This is longer than most elections take. */
+export const recentEntryTimeoutMs = 2_000;
 
 export class PassingTime {
   readonly #replica: Dependencies;
+  /** The entry with which this node has last counted an outage, and when it appended that. */
+  #counted = { term: 0, index: 0, at: 0 };
 
   constructor(replica: Dependencies) {
     this.#replica = replica;
@@ -58,6 +65,25 @@ export class PassingTime {
     if (raft === undefined || raft.leader === 0) return;
     if (raft.role !== 'leader') consensus.sendToPeer(raft.leader, { type: 'forward', sequence: 1, ...emptyEntry() });
     else if (this.#isOlderThan(this.maxAgeMs)) consensus.proposeEmpty();
+  }
+
+  /** On the leader: counts the pending outage. Full disks get an entry for it only if something may have expired. */
+  countOutage(): void {
+    const { consensus, store, freeSpace, application } = this.#replica;
+    consensus.logTime.countOutage();
+    const { term, logTime } = consensus.leading()!;
+    const isKnown = store.applied === consensus.raft!.lastIndex && !application.hasExpiringFields();
+    if (freeSpace.refuses && isKnown && (store.earliestDeadline ?? Number.POSITIVE_INFINITY) > logTime) return;
+    this.#counted = { term, index: consensus.proposeEmpty()!, at: this.#replica.now() };
+  }
+
+  /** False if this node leads, and a read at this index could see keys that have expired during an outage. */
+  hasCountedOutageAt(index: number): boolean {
+    const { consensus, freeSpace } = this.#replica;
+    if (consensus.pendingOutageMs > 0) return false;
+    if (index >= this.#counted.index || consensus.raft?.term !== this.#counted.term) return true;
+    // Reads must continue where no entry can be written.
+    return freeSpace.refuses !== undefined && this.#replica.now() - this.#counted.at >= recentEntryTimeoutMs;
   }
 
   /** To be called every second. */

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Db } from '../../../src/client/client.js';
 import { messages } from '../../../src/protocol/commands.js';
+import type { NodeRuntime } from '../../../src/server/main.js';
 import { inCluster, tapped } from '../coordination/support.js';
 import { withDb } from '../simulated.js';
 
@@ -63,7 +64,7 @@ it('competing clients get each element once while leaders are killed', () =>
     expect(popped.toSorted((a, b) => a - b)).toEqual(Array.from({ length: pushed }, (_, n) => n));
   }));
 
-it('the log keeps a reply for a minute of snapshots; then a retry gets `lost`, and pops nothing', () =>
+it('a member keeps a reply for a minute of snapshots; then a retry gets `lost`, and pops nothing', () =>
   inCluster(
     async (cluster) => {
       const { db } = tapped(cluster);
@@ -77,4 +78,24 @@ it('the log keeps a reply for a minute of snapshots; then a retry gets `lost`, a
       expect([await client.ask('SEQ 1 LPOP list'), await db.lrange('list')]).toEqual([messages.replyLost, ['next']]);
     },
     { nodes: 1, options: { snapshotLogBytes: 65_536, segmentBytes: 65_536 } },
+  ));
+
+it.each([
+  { bytes: 2_000, memoryBytes: 2 ** 30, keepsLog: false },
+  { bytes: 4_194_304, memoryBytes: 2 ** 28, keepsLog: true },
+])('a pop of $bytes bytes keeps the log of other writes: $keepsLog', ({ bytes, memoryBytes, keepsLog }) =>
+  inCluster(
+    async (cluster) => {
+      const { db } = tapped(cluster);
+      await db.rpush('list', ['x'.repeat(bytes), 'next']);
+      const client = cluster.client(cluster.node(1));
+      await client.ask('SESSION');
+      await client.ask('SEQ 1 LPOP list');
+      const { log } = (cluster.node(1).running as NodeRuntime).replica;
+      const index = log.lastIndex();
+      for (let n = 0; n < 100; n++, await cluster.sleep(50)) await db.set('noise', 'x'.repeat(200_000));
+      expect(log.firstIndex() <= index).toBe(keepsLog);
+      expect(await client.ask('SEQ 1 LPOP list')).toHaveLength(bytes + 2);
+    },
+    { nodes: 1, options: { snapshotLogBytes: 65_536, segmentBytes: 65_536, memoryBytes } },
   ));

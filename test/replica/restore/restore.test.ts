@@ -45,6 +45,16 @@ describe('a restore', () => {
     expect(status.members).toMatchObject([{ id, address: `node${id}:8080` }]);
   });
 
+  it('counts the time until its node starts against TTLs', async () => {
+    const { cluster, backup } = await savedAndLost('late start', 'SET code 1 EX 300', 'SET offer 1 EX 7200');
+    const node = cluster.node(1);
+    await restore(cluster, node, backup);
+    await cluster.sleep(3_600_000);
+    cluster.start(node, aloneOptions);
+    expect(await cluster.ask(node, 'GET code')).toBe('(nil)');
+    expect(await cluster.ask(node, 'TTL offer')).toMatch(/^\(integer\) (3600|359\d)$/);
+  });
+
   it('dials no address from the backup, and does not disturb the original cluster', async () => {
     const cluster = await running('drill', 4, (made) => {
       made.optionsOf = ({ id }) => ({

@@ -59,10 +59,10 @@ describe('a single node', () => {
     const entries = () => expect.fail('it has none');
     const log = { firstIndex: () => 8, lastIndex: () => 7, term: () => 2, entries, snapshot };
     const time = new LogTime(clock, log, () => 0);
-    expect(time.stamp(3)).toBe(5_000);
+    expect(time.stamp(3).logTime).toBe(5_000);
     now += 25;
-    expect(time.stamp(3)).toBe(5_025);
-    expect(new LogTime(clock, { ...log, snapshot: undefined }, () => 0).stamp(1)).toBe(0);
+    expect(time.stamp(3).logTime).toBe(5_025);
+    expect(new LogTime(clock, { ...log, snapshot: undefined }, () => 0).stamp(1).logTime).toBe(0);
   });
 
   it('retries a snapshot that failed for lack of disk space, and refuses no write meanwhile', async () => {

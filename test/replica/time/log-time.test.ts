@@ -35,8 +35,9 @@ it("the wall time of entries keeps a constant offset from log time, and is never
     const time = new LogTime({ monotonic: () => now, wall }, log, () => 0);
     const gaps = new Set<number>();
     for (; now < 1_020; now += 0.13) {
-      gaps.add(time.stamp(1) - time.wall());
-      expect([0, 1, 2]).toContain(time.wall() - wall());
+      const stamp = time.stamp(1);
+      gaps.add(stamp.logTime - stamp.wall);
+      expect([0, 1, 2]).toContain(stamp.wall - wall());
     }
     expect(gaps.size).toBe(1);
   }
@@ -49,7 +50,7 @@ describe('the log time of a new leader', () => {
     hears(9_000);
     // Time without a leader.
     state.now += 60_000;
-    expect(time.stamp(3)).toBe(79_000);
+    expect(time.stamp(3).logTime).toBe(79_000);
     state.now += 10;
     expect([time.now(3), time.age(3)]).toEqual([79_010, 10]);
   });
@@ -60,9 +61,9 @@ describe('the log time of a new leader', () => {
     hears(9_000);
     Object.assign(state, { term: 3, logTime: 75_000 });
     hears(1_000);
-    expect(time.stamp(4)).toBe(76_000);
+    expect(time.stamp(4).logTime).toBe(76_000);
     // An entry that arrived after the last contact: only its own log time is known.
     Object.assign(state, { index: 6, term: 4, logTime: 80_000 });
-    expect(time.stamp(5)).toBe(80_000);
+    expect(time.stamp(5).logTime).toBe(80_000);
   });
 });

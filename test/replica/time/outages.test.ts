@@ -108,6 +108,123 @@ it.each([dayMs, -dayMs])('one clock that jumps by %i ms while all nodes are stop
   }
 });
 
+const setClocks = (cluster: SimCluster, ms: number) => () => {
+  for (const { host } of cluster.nodes) host.jump(ms);
+};
+
+async function settle(cluster: SimCluster): Promise<void> {
+  await cluster.leader();
+  await cluster.sleep(2_500);
+}
+
+it.each([1, 3])('%i nodes keep their keys after a run with clocks that were ten days behind', async (size) => {
+  const cluster = await started(size);
+  const excessMs = await timedKey(cluster);
+  await stopFor(cluster, 1_000, cluster.nodes, setClocks(cluster, -10 * dayMs));
+  await settle(cluster);
+  // A restart with the same wrong clock forgets nothing.
+  await stopFor(cluster, hourMs);
+  await settle(cluster);
+  await stopFor(cluster, hourMs, cluster.nodes, setClocks(cluster, 10 * dayMs));
+  expect(await excessMs()).toBeGreaterThanOrEqual(0);
+  expect(await excessMs()).toBeLessThan(5_000);
+  await settle(cluster);
+  await stopFor(cluster, 20 * dayMs);
+  expect(await excessMs()).toBeLessThan(5_000);
+});
+
+it('a clock that was set back while its node ran may be corrected across a reboot, also after a restart', async () => {
+  const cluster = await started(1);
+  const excessMs = await timedKey(cluster);
+  setClocks(cluster, -dayMs)();
+  await settle(cluster);
+  cluster.kill(cluster.node(1));
+  cluster.restart(cluster.node(1));
+  await settle(cluster);
+  await stopFor(cluster, hourMs, cluster.nodes, setClocks(cluster, dayMs));
+  // The restart was too short to count.
+  expect(Math.abs((await excessMs()) - 2_500)).toBeLessThanOrEqual(2_500);
+});
+
+it.each([2 * hourMs, -2 * hourMs])('within one boot, a clock that moves by %i ms changes nothing', async (ms) => {
+  const cluster = await started(1);
+  const excessMs = await timedKey(cluster);
+  cluster.kill(cluster.node(1));
+  setClocks(cluster, ms)();
+  await cluster.sleep(hourMs);
+  cluster.restart(cluster.node(1));
+  expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
+});
+
+it('a system that names no boots measures by its wall clock', async () => {
+  const cluster = await started(1);
+  cluster.node(1).host.namesBoots = false;
+  await stopFor(cluster, 1_000);
+  const excessMs = await timedKey(cluster);
+  await settle(cluster);
+  await stopFor(cluster, hourMs);
+  expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
+});
+
+it('an answer of an earlier campaign confirms no outage', async () => {
+  const cluster = await started();
+  const [first, second, third] = cluster.nodes as [SimNode, SimNode, SimNode];
+  const excessMs = await timedKey(cluster);
+  for (const node of cluster.nodes) cluster.powerOff(node);
+  // Only the first node stands for election.
+  cluster.optionsOf = (node) => (node === first ? {} : { electionMs: [60_000, 70_000] });
+  second.host.jump(dayMs);
+  for (const node of [first, second]) cluster.restart(node);
+  await cluster.sleep(2_000);
+  cluster.powerOff(second);
+  second.host.jump(-dayMs);
+  await cluster.sleep(1_500);
+  third.host.jump(dayMs);
+  cluster.restart(third);
+  expect(await excessMs()).toBeGreaterThanOrEqual(0);
+  expect(first.lines.join('\n')).toMatch(/warn TTLs count no outage, .*node 2: none, node 3: 864\d\d s/);
+});
+
+it('an outage counts if one clock is a day behind, and the third member starts 2 s late', async () => {
+  const cluster = await started();
+  const excessMs = await timedKey(cluster);
+  cluster.powerOff(cluster.node(3));
+  await stopFor(cluster, hourMs, cluster.nodes.slice(0, 2), () => cluster.node(2).host.jump(-dayMs));
+  await cluster.sleep(2_000);
+  cluster.restart(cluster.node(3));
+  expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
+  expect((await cluster.leader()).lines.join('\n')).toMatch(
+    /TTLs count 360\d s without a leader \(node 1: 360\d s, node 2: (none|-\d+ s), node 3: 360\d s\)/,
+  );
+});
+
+it('an election waits at most 3 s for a member that could confirm an outage', async () => {
+  const cluster = await started(3, 'outages', { electionMs: [10_000, 11_000] });
+  await timedKey(cluster);
+  cluster.powerOff(cluster.node(3));
+  await stopFor(cluster, hourMs, cluster.nodes.slice(0, 2), () => cluster.node(2).host.jump(-dayMs));
+  await cluster.leader(14_500);
+});
+
+it('a lone node without a free byte wakes from sleep without an entry, and keeps reading', async () => {
+  const cluster = await started(1);
+  const node = cluster.node(1);
+  await cluster.ask(node, 'SET code 1234 EX 30');
+  const excessMs = await timedKey(cluster);
+  node.disk.capacity = 0;
+  while ((await cluster.ask(node, `SET filler ${'x'.repeat(50_000)}`)) === 'OK');
+  await outages.suspension(cluster, hourMs);
+  expect(await cluster.ask(node, 'GET code')).toBe('(nil)');
+  await cluster.sleep(100);
+  const { term, lastIndex } = replicaOf(node).raft!;
+  for (let count = 0; count < 50; count++) {
+    await outages.suspension(cluster, hourMs);
+    expect([await cluster.ask(node, 'GET code'), await cluster.ask(node, 'GET k')]).toEqual(['(nil)', '"v"']);
+  }
+  expect([replicaOf(node).raft!.term, replicaOf(node).raft!.lastIndex]).toEqual([term, lastIndex]);
+  expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
+});
+
 it('an outage counts once, however many leaders follow', async () => {
   const cluster = await started();
   const excessMs = await timedKey(cluster);
@@ -188,7 +305,7 @@ it.each(['missing', 'damaged'])('a node whose file `clock` is %s starts, and mea
   expect(Math.round((await excessMs()) / 60_000)).toBe(60);
 });
 
-it('a file `clock` of an earlier term, as 0.12 leaves it, measures nothing', async () => {
+it('a file `clock` of an earlier term measures nothing', async () => {
   const cluster = await started(1);
   const { disk } = cluster.node(1);
   await timedKey(cluster, 'earlier');

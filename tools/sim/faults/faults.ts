@@ -2,6 +2,7 @@
 
 import { addressFaults } from './addresses.js';
 import { clientFaults } from './clients.js';
+import { clockFaults } from './clocks.js';
 import { diskFaults } from './disk.js';
 import type { FaultKind } from './fault.js';
 import { identityFaults } from './identity.js';
@@ -25,7 +26,9 @@ export const faultKinds: readonly FaultKind[] = [
 ];
 
 export function faultKind(name: string): FaultKind {
-  const kind = [...faultKinds, ...slowMemberFaults, ...outageFaults, shortTerms].find((each) => each.name === name);
+  const kind = [...faultKinds, ...slowMemberFaults, ...outageFaults, ...clockFaults, shortTerms].find(
+    (each) => each.name === name,
+  );
   if (kind === undefined) throw new Error(`there is no fault ${name}`);
   return kind;
 }
