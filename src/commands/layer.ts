@@ -74,11 +74,6 @@ export class Layer {
     return this.#sortedKeys;
   }
 
-  /** At least the number of keys in [from, to) that this layer and those below have added. */
-  countWritten(from: string, to: string): number {
-    return [...this.sorted.range(from, to)].length + (this.below?.countWritten(from, to) ?? 0);
-  }
-
   /** The net number of keys that this layer adds. Lower layers do not change while it exists. */
   addedKeys(existsBelow: (key: string) => boolean): number {
     if (this.wipes) return this.#itemCount;

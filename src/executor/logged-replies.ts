@@ -1,8 +1,8 @@
 /**
  * Replies that are too long for their session. A round's entry holds all its replies, so the session stores only where
  * the reply is, and the leader answers a retry from its log. So a pop keeps its element through a failover.
- * Every member keeps a copy of such an entry for a minute. If the copies get too large, it keeps its log instead, unless
- * its disk is short of space.
+ * Every member keeps a copy of such an entry for a minute. If the copies get too large, it keeps its log instead,
+ * unless its disk is short of space.
  *
  * The stored line begins like any `lost`, which is what an older leader sends to the client. Its numbers are in base
  * 36, so that it fits the 63 bytes that a session always keeps.

@@ -55,6 +55,7 @@ const counterparts: Readonly<Record<string, string>> = {
   COMMIT: 'exec',
   ROLLBACK: 'discard',
   METRICS: 'info',
+  IFHELD: 'get',
   IFVALUE: 'get',
   IFREV: 'get',
   IFEXISTS: 'exists',

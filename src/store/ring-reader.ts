@@ -4,7 +4,7 @@ import { latin1View } from '../base/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
 
 /** The change types that the host distinguishes. Any other type is a write. */
-export const ChangeType = { set: 0, delete: 1, expire: 2, flush: 4, evict: 5 } as const;
+export const ChangeType = { set: 0, delete: 1, expire: 2, touch: 3, flush: 4, evict: 5 } as const;
 
 const HEAD_BYTES = 16;
 const TYPE_SHIFT = 26;

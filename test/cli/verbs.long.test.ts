@@ -208,14 +208,18 @@ it('set --if-revision writes only at that revision', async () => {
 });
 
 it('locks shows the holders and waiters of a semaphore, and releases only the one that is named', async () => {
-  const acquire = (n: number) => client.ask(`ACQUIRE pool ${`${n}`.repeat(24)} 600000 PERMITS 2 WAIT 0 WITHTOKEN`);
+  const acquire = (n: number) =>
+    client.ask(`ACQUIRE pool ${`${n}`.repeat(24)} 600000 PERMITS 2 VALUE me WAIT 0 WITHTOKEN`);
   const tokens = [];
   for (const n of [1, 2, 3]) tokens.push(Number(/\d+/.exec(await acquire(n))));
   await client.ask(`LEASE pooled up ${'1'.repeat(24)} 600000`);
   const states = async (script: string) => (await shell(script)).match(/(?<="name":"pool.*"state":")\w+/g);
   expect(await states('d locks --json')).toEqual(['holds', 'holds', 'waits']);
   expect(await shell('d lock pool --permits 2 --wait 0 -- true; echo $?')).toMatch(/taken\n124\n$/);
-  expect(await shell('d lock pool --permits 4 --wait 0 -- echo ran')).toBe('ran\n');
+  expect(await shell('d lock pool --permits 4 --wait 0 -- true; echo $?')).toMatch(/taken\n124\n$/);
+  expect(await shell('d lock two --permits 2 -- "$NODE" "$MAIN" lock two --permits 4 --wait 0 -- echo ran')).toBe(
+    'ran\n',
+  );
   expect(await shell('d locks pool --release; echo $?')).toMatch(/2 holders; choose one with --token\n2\n$/);
   const release = `d locks pool --release --token ${tokens[0]}`;
   expect(await shell(`${release}; ${release}; echo $?`)).toMatch(/^name +token +state.*\npool +\d+ +released\n1\n$/);

@@ -266,7 +266,7 @@ describe('deletePrefix', () => {
 it("a label is stored after a lock's token, and is not treated as an election value", () =>
   withDb(async (db) => {
     const lock = await db.lock('a', { label: 'ä\ud800' });
-    expect((await db.get(lock.key))!.slice(16)).toBe(' holder:{"label":"ä\\ud800"}');
+    expect((await db.get(lock.key))!.slice(16)).toBe(' holder:{"label":"ä\\ud800","permits":1}');
     expect(await db.set('b', '1', { fence: lock })).toBe(true);
     expect(await db.tryLock('a')).toBeUndefined();
     expect(await db.election('a').leader()).toEqual({ value: '', token: lock.token });

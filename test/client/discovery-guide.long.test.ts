@@ -1,5 +1,6 @@
 /** The programs of docs/guides/service-discovery.md and docs/reference/{commands,locks}.md, against three nodes. */
 import { writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
@@ -34,6 +35,7 @@ function start(page: string, language: keyof typeof interpreters, ...args: strin
   const source = new RegExp(`\`\`\`${language}\\n(.*?)\`\`\``, 's')
     .exec(read(page))![1]!
     .replace('distributed/client', String(pathToFileURL(join(root, 'dist/client/client.js'))))
+    .replace("'ioredis'", `'${pathToFileURL(createRequire(join(root, 'test/redis/package.json')).resolve('ioredis'))}'`)
     .replace(/\b808([012])\b/g, (_, at) => cluster.nodes[at]!.address.split(':')[1]!);
   writeFileSync(file, source);
   const run = new Program(args, { interpreter: interpreters[language], program: file, env });
@@ -55,6 +57,11 @@ it('the examples of locks in Python and curl acquire and release', async () => {
     'written\n',
     expect.stringMatching(/^\{"result":\[\d+,"report.*\n\{"result":1\}$/),
   ]);
+});
+
+it('the tasks of the ioredis example wait for their lock, and none loses it', async () => {
+  const run = start('docs/reference/locks.md', 'js');
+  expect([await run.finish(60_000), run.stdout], run.stderr).toMatchObject([{ code: 0 }, 'written\n'.repeat(5)]);
 });
 
 it('the example of ENTRY and ATOMIC in Python creates its key, and then changes it', async () => {

@@ -1,7 +1,8 @@
 /** ACQUIRE, LEASE, RENEW, RELEASE and LOCKINFO as a Redis client sees them, in simulated time. */
 import { describe, expect, it, vi } from 'vitest';
 import type { NodeOptions } from '../../src/config/options.js';
-import { ownerKey } from '../../src/protocol/lock-keys.js';
+import { sha1 } from '../../src/env/sha1.js';
+import { ownerKey, stampedValue, unsortedKey } from '../../src/protocol/lock-keys.js';
 import { Failure, type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import type { NodeRuntime } from '../../src/server/main.js';
 import { SimCluster } from '../../src/sim/cluster.js';
@@ -165,6 +166,86 @@ describe('ACQUIRE', () => {
     expect([first, last.slice(1)].map((replies) => replies.filter(Boolean).length)).toEqual([90, 11]);
   });
 
+  it('reads as few keys for 3,000 holders as for 30, in a try, a wait, a release and a listing', async () => {
+    const { connect, leader, cluster } = await scene();
+    const ask = connect(leader);
+    const { store } = leader.running as NodeRuntime;
+    const readsFor = async (permits: number): Promise<number> => {
+      const acquire = (n: number, rest = '') => `ACQUIRE s${permits} ${idOf(n)} 60000 PERMITS ${permits}${rest}`;
+      await ask(...Array.from({ length: permits }, (_, n) => acquire(n)));
+      expect(await ask(acquire(permits))).toEqual([null]);
+      const spies = [vi.spyOn(store, 'read'), vi.spyOn(store, 'keys')] as const;
+      expect(await ask(acquire(permits))).toEqual([null]);
+      const waiting = connect(leader)(acquire(permits, ' WAIT 5000'));
+      await cluster.sleep(20);
+      await ask(`RELEASE ${idOf(0)} s${permits}`, `LOCKINFO s${permits} BEFORE ${idOf(permits)} DETAILS`);
+      expect(await waiting).toEqual([expect.any(Array)]);
+      const count = spies[0].mock.calls.length + spies[1].mock.results.flatMap(({ value }) => value).length;
+      for (const spy of spies) spy.mockRestore();
+      return count;
+    };
+    expect(await readsFor(3_000)).toBeLessThanOrEqual((await readsFor(30)) + 10);
+  });
+
+  it.each([
+    '',
+    ' VALUE me',
+  ])('admits a caller only below its own permits and those of every holder%s', async (value) => {
+    const { ask } = await scene();
+    const acquire = (n: number, permits: number, rest = '') =>
+      `ACQUIRE s ${idOf(n)} 60000 PERMITS ${permits}${value}${rest}`;
+    const holding = async (...commands: Command[]) => (await ask(...commands)).map(Array.isArray);
+    expect(await holding(acquire(0, 1), acquire(1, 2), `RELEASE ${idOf(0)} s`)).toEqual([true, false, false]);
+    // A rolling change from 3 to 5. The waiter with one permit demotes nobody, and nobody overtakes it.
+    expect(await holding(acquire(1, 3), acquire(2, 5), acquire(3, 5), acquire(4, 5))).toEqual([
+      true,
+      true,
+      true,
+      false,
+    ]);
+    expect(await holding(acquire(4, 5, ' WAIT 0'), acquire(9, 1, ' WAIT 0'), acquire(3, 5))).toEqual([
+      false,
+      false,
+      true,
+    ]);
+    await ask(`RELEASE ${idOf(1)} s`);
+    expect(await holding(acquire(4, 5), acquire(5, 5))).toEqual([true, false]);
+    await ask(`RELEASE ${idOf(9)} s`);
+    expect(await holding(acquire(5, 5), acquire(6, 5), acquire(7, 5))).toEqual([true, true, false]);
+    await ask(...[2, 3, 4, 5, 6].map((n) => `RELEASE ${idOf(n)} s`));
+    expect(await ask('DBSIZE')).toEqual([0]);
+  });
+
+  it('keeps the permits of a holder with a VALUE as long as it renews', async () => {
+    const { ask, cluster } = await scene();
+    await ask(`ACQUIRE s ${a} 1000 VALUE me`, `RENEW ${a} 9000 s`);
+    await cluster.sleep(2_000);
+    expect(await ask(`ACQUIRE s ${b} 9000 PERMITS 2`)).toEqual([null]);
+  });
+
+  it('takes no limit from a place without a number, as 0.13 wrote it', async () => {
+    const { ask } = await scene();
+    await ask(['SET', unsortedKey('s', sha1(a)), stampedValue(1, 'me')]);
+    const replies = await ask(`ACQUIRE s ${b} 9000`, `ACQUIRE s ${b} 9000 PERMITS 2`, `ACQUIRE s ${a} 9000`);
+    expect(replies.map(Array.isArray)).toEqual([false, true, true]);
+  });
+
+  it('leaves the lock free if it arrives after its RELEASE', async () => {
+    const { ask, begin, cluster, leader } = await scene();
+    // The client gives up on a node that stands still, and repeats its command at another.
+    leader.host.pause();
+    const late = await begin(`ACQUIRE job ${a} 60000`, leader);
+    await cluster.sleep(3_000);
+    expect(await ask(`ACQUIRE job ${a} 60000`, `RELEASE ${a} job`)).toEqual([expect.any(Array), 1]);
+    leader.host.resume();
+    await cluster.until(() => late.isSettled);
+    expect(late.value).toMatch(/released that lock already; choose a new id/);
+    expect(await ask(`ACQUIRE job ${b} 60000`, `ACQUIRE other ${a} 60000`)).toEqual([
+      expect.any(Array),
+      expect.any(Array),
+    ]);
+  });
+
   it('keeps the order of waiters through a failover', async () => {
     const { ask, begin, cluster, leader } = await scene();
     await ask(`ACQUIRE job ${a} 60000`);
@@ -216,6 +297,137 @@ it('LOCKINFO lists the places ahead of an id, also those that its own round has 
   const releases = Array.from({ length: 100 }, (_, n) => `RELEASE ${idOf(100 + n)} job`);
   const [first, second, info] = (await ask(...releases, join(200), join(201), before(201, 3))).slice(-3);
   expect(tokensOf(info)).toEqual([tokens[98], tokens[99], first, second]);
+});
+
+it('LOCKINFO DETAILS gives the plain text of each place, and the last holder', async () => {
+  const { ask } = await scene();
+  const join = (id: string, rest: string) => `ACQUIRE s ${id} 9000 PERMITS 2 WAIT 0${rest}`;
+  const [, second, , info] = await ask(
+    join(a, ' VALUE one'),
+    join(b, ''),
+    join(c, ' VALUE 3'),
+    'LOCKINFO s COUNT 9 DETAILS',
+  );
+  const [, , , entries, ...rest] = info as RespValue[];
+  expect((entries as string[][]).map((entry) => entry[3])).toEqual(['one', '', '3']);
+  expect(rest).toEqual(['lastHolder', (second as Grant)[0]]);
+});
+
+describe('ATOMIC IFHELD', () => {
+  const write = (name: string, id: string) => `ATOMIC IFHELD ${name} ${id} SET state ${id}`;
+  const outcomeOf = (reply: unknown) => (reply as string[])[0];
+
+  it('writes only for the holder of a lock, not for a waiter or a former holder', async () => {
+    const { ask } = await scene();
+    await ask('SELECT 2', `ACQUIRE job ${a} 9000`, `ACQUIRE job ${b} 9000 WAIT 0`);
+    const before = await ask(write('job', a), write('job', b), write('job', c), `RELEASE ${a} job`);
+    const after = await ask(write('job', b), write('job', a));
+    expect([...before.slice(0, 3), ...after].map(outcomeOf)).toEqual([
+      'revision',
+      'failed',
+      'failed',
+      'revision',
+      'failed',
+    ]);
+    expect(await ask('GET state', 'SELECT 0', 'GET state')).toEqual([b, 'OK', null]);
+  });
+
+  it("writes only while a lease is attached, also if another client's key has the same value", async () => {
+    const { ask } = await scene();
+    const replies = await ask(
+      `LEASE k up ${a} 9000`,
+      write('k', a),
+      write('k', b),
+      'DEL k',
+      'SET k up NX PX 9000',
+      write('k', a),
+    );
+    expect([1, 2, 5].map((at) => outcomeOf(replies[at]))).toEqual(['revision', 'failed', 'failed']);
+  });
+
+  it('runs once for a sequence of the line protocol, and names its mistakes', async () => {
+    const { ask, cluster, follower } = await scene();
+    await ask(`LEASE k up ${a} 9000`);
+    const line = cluster.client(follower);
+    await line.ask('SESSION');
+    const reply = await line.ask(`SEQ 1 ${write('k', a)}`);
+    expect([reply, await line.ask(`SEQ 1 ${write('k', a)}`)]).toEqual([
+      expect.stringMatching(/^{"revision":\d+,"deleted":0}$/),
+      reply,
+    ]);
+    const cases: [string, RegExp][] = [
+      [`IFEXISTS k IFHELD k ${a}`, /^ERR syntax IFHELD must be the first clause/],
+      ['IFHELD k web-1 DEL k', /^ERR syntax .*new random UUID/],
+      [`IFHELD k ${a} DEL k SET x`, /^ERR syntax .*no clause of ATOMIC, or lacks arguments/],
+      [`IFHELD k ${a} DEL k IFEXISTS k`, /^ERR syntax .*conditions before its effects/],
+      [`IFHELD k ${a} DEL k SETPX x 1 0`, /^ERR syntax .*from 1 to/],
+    ];
+    for (const [clauses, error] of cases) expect(await line.ask(`ATOMIC ${clauses}`)).toMatch(error);
+    await line.ask('BEGIN');
+    expect([await line.ask(write('k', a)), await ask('GET k')]).toEqual([
+      expect.stringMatching(/^ERR in-transaction/),
+      ['up'],
+    ]);
+  });
+
+  it('checks the permissions of each clause', async () => {
+    const { ask, connect } = await scene();
+    await ask(`LEASE a:k up ${a} 9000`, `LEASE b:k up ${a} 9000`, 'ACL SETUSER ann on nopass ~a:* +@all -@admin');
+    const commands = ['a:k SET a:x', 'a:k SET b:x', 'b:k SET a:x'].map(
+      (text) => `IFHELD ${text.replace(' ', ` ${a} `)} 1`,
+    );
+    const replies = await connect()('AUTH ann any', ...commands, ...commands.map((command) => `ATOMIC ${command}`));
+    expect(replies.slice(1).map((reply) => /^NOPERM/.test(`${reply}`))).toEqual([false, true, true, false, true, true]);
+  });
+
+  it('has the replies and effects of the kernel for all other clauses', async () => {
+    const { ask, cluster } = await scene();
+    const { random } = cluster;
+    await ask(`LEASE k up ${a} 1000000000`);
+    const revisionOf = async (key: string) =>
+      ((await ask(`ENTRY ${key}`))[0] as [0, 0, 0, [0, number][]])[3][0]?.[1] ?? 0;
+    const key = () => `%${random.integer(1, 3)}`;
+    const conditions = [
+      () => `IFVALUE ${key()} v`,
+      () => `IFEXISTS ${key()}`,
+      () => `IFREV ${key()} 0`,
+      () => 'IFREV %1 @',
+    ];
+    const effects = [
+      'SET % v',
+      'SET % w',
+      'SETPX % v 900000',
+      'SETKEEP % w',
+      'DEL %',
+      'PEXPIRE % 500000',
+      'PERSIST %',
+      'STAMP % s 0',
+    ];
+    for (let round = 0; round < 150; round++) {
+      const clauses = [
+        ...Array.from({ length: random.integer(0, 1) }, () => random.pick(conditions)()),
+        ...Array.from({ length: random.integer(0, 3) }, () => random.pick(effects).replace('%', key())),
+      ].join(' ');
+      const states = [];
+      for (const [prefix, first] of [
+        ['x', 'IFEXISTS k'],
+        ['y', `IFHELD k ${a}`],
+      ] as const) {
+        const own = clauses.replaceAll('%', prefix).replace('@', `${await revisionOf(`${prefix}1`)}`);
+        const keys = [1, 2, 3].map((n) => `${prefix}${n}`);
+        const [reply, entry] = (await ask(`ATOMIC ${first} ${own}`.trim(), `ENTRY ${keys.join(' ')}`)) as [
+          unknown[],
+          [0, 0, 0, ([string, number, number] | null)[]],
+        ];
+        const revision = reply[0] === 'revision' ? reply.splice(1, 1)[0] : 0;
+        const items = entry[3].map(
+          (item) => item && [item[0].replace(/^\d+/, ''), item[1] === revision, Math.round(item[2] / 1e5)],
+        );
+        states.push([reply, items]);
+      }
+      expect(states[1], clauses).toEqual(states[0]);
+    }
+  });
 });
 
 describe('LEASE', () => {
@@ -275,6 +487,78 @@ describe('LEASE', () => {
   });
 });
 
+it('a large semaphore follows every kind of change, also within a round and through failovers', async () => {
+  const { cluster, connect } = await scene();
+  const { random } = cluster;
+  /** The places by their ids, in order. */
+  const model = new Map<string, { permits: number; key: string }>();
+  const holders = (permitsList: number[]): number =>
+    permitsList.filter((_, at) => at < Math.min(...permitsList.slice(0, at + 1))).length;
+  let ids = 0;
+  let ask = connect();
+  let longest = 0;
+  for (let round = 1; round <= 120; round++) {
+    const commands: Command[] = [];
+    const checks: ((reply: unknown) => void)[] = [];
+    const add = (command: Command, check: (reply: unknown) => void = () => {}) =>
+      commands.push(command) && checks.push(check);
+    for (let count = random.integer(1, 30); count > 0; count--) {
+      const [id, place] = model.size > 0 ? random.pick([...model]) : [];
+      const all = [...model.values()].map(({ permits }) => permits);
+      const draw = random.float();
+      if (draw < 0.002) {
+        add(random.pick(['FLUSHALL', 'FLUSHDB']));
+        model.clear();
+      } else if (!id || !place || draw < (model.size < 40 ? 0.6 : 0.3)) {
+        const own = { permits: random.pick([25, 30, 40, 40]), key: '' };
+        const holds = holders([...all, own.permits]) > all.length;
+        const waits = random.chance(0.5);
+        if (holds || waits) model.set(idOf(++ids), own);
+        add(
+          `ACQUIRE s ${idOf(holds || waits ? ids : ++ids)} 900000 PERMITS ${own.permits}${waits ? ' WAIT 0' : ''}`,
+          (reply) => {
+            expect(Array.isArray(reply)).toBe(holds);
+            if (holds) own.key = (reply as Grant)[1];
+          },
+        );
+      } else if (draw < 0.75) {
+        const holds = [...model.keys()].indexOf(id) < holders(all);
+        add(`ACQUIRE s ${id} 900000 PERMITS ${place.permits}`, (reply) => expect(Array.isArray(reply)).toBe(holds));
+      } else {
+        add(place.key && random.chance(0.5) ? ['DEL', place.key] : `RELEASE ${id} s`);
+        model.delete(id);
+      }
+    }
+    for (const [at, reply] of (await ask(...commands)).entries()) checks[at]!(reply);
+    const [expiring] = model.keys();
+    if (expiring && round % 3 === 0) await ask(`RENEW ${expiring} 100 s`).then(() => model.delete(expiring));
+    await cluster.sleep(200);
+    const [info] = await connect(random.pick(cluster.nodes))('LOCKINFO s COUNT 1000 DETAILS');
+    const all = [...model.values()].map(({ permits }) => permits);
+    expect([tokensOf(info).length, (info as number[])[5]]).toEqual([all.length, tokensOf(info)[holders(all) - 1] ?? 0]);
+    longest = Math.max(longest, all.length);
+    if (round % 40 !== 0) continue;
+    const leader = await cluster.leader();
+    cluster.kill(leader);
+    cluster.restart(leader);
+    await cluster.leader();
+    ask = connect(random.pick(cluster.nodes));
+  }
+  expect(longest).toBeGreaterThan(35);
+});
+
+it('a release that the cluster never commits frees no permit of a large semaphore', async () => {
+  const { cluster, leader, connect, begin } = await scene();
+  const acquire = (n: number, rest = '') => `ACQUIRE s ${idOf(n)} 60000 PERMITS 30${rest}`;
+  await connect(leader)(...Array.from({ length: 30 }, (_, n) => acquire(n)), acquire(30, ' WAIT 0'));
+  const waiting = await begin(acquire(30, ' WAIT 5000'), leader);
+  cluster.partition(leader);
+  void connect(leader)(`RELEASE ${idOf(0)} s`, acquire(31)).catch(() => {});
+  await cluster.sleep(20);
+  const [info] = await connect(leader)('LOCKINFO s COUNT 99 DETAILS STALE');
+  expect([tokensOf(info).length, (info as number[])[5], waiting.isSettled]).toEqual([31, tokensOf(info)[29], false]);
+});
+
 it('bad arguments are refused with the remedy, and write nothing', async () => {
   const { ask } = await scene();
   const cases: [Command, RegExp][] = [
@@ -294,6 +578,7 @@ it('bad arguments are refused with the remedy, and write nothing', async () => {
     [`LEASE k up ${a} 9000 NX XX`, /not both/],
     [`RENEW ${a} job 9000`, /milliseconds must be/],
     [`RELEASE job ${a}`, /new random UUID/],
+    [['ACQUIRE', 'job', a, '9000', 'VALUE', ' holder:{"permits":2}'], /other PERMITS/],
     ['LOCKINFO job COUNT 0', /COUNT must be/],
     [['EVAL', `return redis.call('acquire', 'job', '${a}', 9000)`, '0'], /not allowed from script/],
   ];

@@ -17,10 +17,10 @@ const hasValue = ({ disk }: SimNode) =>
     .some((name) => name.endsWith('.seg') && Buffer.from(disk.content(`/data/${name}`)).includes('precious'));
 
 it.each([
-  { end: 'stop', laterWrites: 0 },
-  { end: 'power cut', laterWrites: 0 },
-  { end: 'power cut', laterWrites: 20 },
-])('stops and keeps them after a $end, when the leader has $laterWrites other writes', async ({ end, laterWrites }) => {
+  ['stop', 0],
+  ['power cut', 0],
+  ['power cut', 20],
+])('stops and keeps them after a %s, when the leader has %d other writes', async (end, laterWrites) => {
   const { cluster, first, second, third } = await started();
   const copy = first.disk.fork(first.diskOptions);
   cluster.kill(second);

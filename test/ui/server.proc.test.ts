@@ -268,6 +268,15 @@ describe('locks', () => {
     await db.close();
   });
 
+  it('the list shows all holders of a semaphore whose callers pass a VALUE', async () => {
+    const db = connect(cluster.node(1).address);
+    const ids = ['a', 'b', 'c'].map((digit) => digit.repeat(24));
+    for (const id of ids) await db.command('ACQUIRE', 'pool', id, '600000', 'PERMITS', '2', 'VALUE', 'me', 'WAIT', '0');
+    expect((await served.post('locks', { prefix: 'pool' })).locks).toMatchObject([{ holding: 2, waiting: 1 }]);
+    for (const id of ids) await db.command('RELEASE', id, 'pool');
+    await db.close();
+  });
+
   it('a search that spans several requests reports its progress, and says when its result is truncated', async () => {
     const names = numbered(500).map((n) => `${n}\0lock:${'0'.repeat(24)}`);
     const pages = [...numbered(29).map(() => ['a', 'b']), names];

@@ -1,5 +1,6 @@
 /** `locks`: lists holders and waiters, and forces a release. */
-import { holdingAmong, stampOf, suffixOf } from '../../client/coordination/keys.js';
+import { stampOf, suffixOf } from '../../client/coordination/keys.js';
+import type { Listing } from '../../client/coordination/lock.js';
 import type { Core } from '../../client/core/core.js';
 import { rangePageOf } from '../../client/core/reply-decoders.js';
 import { prefixEnd } from '../../client/db/keys.js';
@@ -45,14 +46,17 @@ async function findNames(core: Core): Promise<Buffer[]> {
 }
 
 async function placesOf(core: Core, name: Buffer) {
-  const found = [];
+  const found: ({ name: Buffer; key: Buffer; stored: Buffer; token: number } & ReturnType<typeof suffixOf>)[] = [];
+  // This comes first, so that a waiter never seems to hold the lock beside its predecessor.
+  const { lastHolder = 0 } = (await core.read(['LOCKINFO', name, 'DETAILS'])) as unknown as Listing;
   const from = Buffer.from(queuePrefix(name.toString('latin1')), 'latin1');
   const read = (args: Word[]) => core.read(args).then(rangePageOf);
   for await (const { entries } of rangePages(read, { from, to: prefixEnd(from), flags: ['REVISIONS'] }))
     for (const [key, stored] of entries)
       if (stored && stampOf(stored) > 0) found.push({ name, key, stored, token: stampOf(stored), ...suffixOf(stored) });
-  const holds = holdingAmong(found.sort((a, b) => a.token - b.token));
-  return found.map((place, at) => ({ ...place, state: holds[at] ? 'holds' : 'waits' }));
+  found.sort((a, b) => a.token - b.token);
+  const holds = (token: number) => token <= Math.max(lastHolder, found[0]!.token);
+  return found.map((place) => ({ ...place, state: holds(place.token) ? 'holds' : 'waits' }));
 }
 
 /** Returns the place that it has deleted, if any. A successor has another key or value, so it is never affected. */

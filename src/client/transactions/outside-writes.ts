@@ -37,8 +37,8 @@ const clauseLengths = new Map(
 
 /** The keys whose values an ATOMIC has set. */
 function* keysSetBy(args: readonly string[], reply: Answer): Generator<string> {
-  if (args[0] !== 'ATOMIC' || 'failed' in Object(reply)) return;
-  for (let at = 1; at < args.length; at += clauseLengths.get(args[at]) ?? args.length)
+  if ((args[0] !== 'ATOMIC' && args[0] !== 'IFHELD') || 'failed' in Object(reply)) return;
+  for (let at = args[0] === 'ATOMIC' ? 1 : 0; at < args.length; at += clauseLengths.get(args[at]) ?? args.length)
     if (args[at]!.startsWith('SET')) yield args[at + 1]!;
 }
 

@@ -1,5 +1,5 @@
 /** Parses the arguments of the commands for locks and leases. Each function throws a Failure for bad input. */
-import { holderMark, lockSuffixLength, stampDigits } from '../../protocol/lock-keys.js';
+import { holderMark, lockSuffixLength, permitsIn, stampDigits } from '../../protocol/lock-keys.js';
 import { defaultLimits } from '../../store/store.js';
 import { integerOf, maxKeyBytes } from '../arguments.js';
 import { CodedFailure } from '../replies/reply.js';
@@ -26,7 +26,7 @@ export function idOf(text: string): string {
   throw invalid('the id must be a new random UUID, or 24 to 64 random hexadecimal digits');
 }
 
-function limited(what: string, text: string, maxBytes: number): string {
+export function limited(what: string, text: string, maxBytes: number): string {
   if (text.length <= maxBytes) return text;
   throw new CodedFailure('too-large', `ERR ${what} of ${text.length} bytes; the limit is ${maxBytes}`);
 }
@@ -74,8 +74,8 @@ export function parseAcquire(args: Args): Acquisition {
     WITHTOKEN,
   } = optionsOf(args, 4, 'PERMITS n', 'VALUE text', 'WAIT ms', 'WITHTOKEN');
   const permits = numberOf('PERMITS', PERMITS, 1);
-  // The permits let `distributed locks` and the web page tell a semaphore's holders from its waiters.
-  const text = checkedValue(VALUE ?? (permits > 1 ? holderMark + JSON.stringify({ permits }) : ''), stampDigits);
+  const text = checkedValue(VALUE ?? `${holderMark}{"permits":${permits}}`, stampDigits);
+  if ((permitsIn(text) ?? permits) !== permits) throw invalid('VALUE describes a holder with other PERMITS');
   // The wait ends in time for the caller to renew its place.
   const waitMs = WAIT === undefined ? undefined : Math.min(numberOf('WAIT', WAIT, 0), ttlMs / 3, maxWaitMs);
   return { name, id, ttlMs, permits, text, waitMs, wantsToken: WITHTOKEN !== undefined };

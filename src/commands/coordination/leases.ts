@@ -2,10 +2,10 @@
  * A lease is a key and an *owner key* that has the id. Invariant: the key belongs to the lease only while both have the
  * same revision and deadline, so any other write detaches it.
  */
-import { lockSuffixLength, ownerKey, ownerPrefix } from '../../protocol/lock-keys.js';
+import { isLockKey, lockSuffixLength, ownerKey, ownerPrefix } from '../../protocol/lock-keys.js';
 import type { Item, Keyspace } from '../keyspace.js';
 
-export const areAttached = (owner: Item | undefined, item: Item | undefined): boolean =>
+const areAttached = (owner: Item | undefined, item: Item | undefined): boolean =>
   owner !== undefined && item?.revision === owner.revision && item?.deadline === owner.deadline;
 
 export function isLeased(keyspace: Keyspace, key: string, id: string): boolean {
@@ -21,3 +21,7 @@ export function leasedKeyOf(keyspace: Keyspace, owner: string): string | undefin
     if (ownerKey(key) === owner && areAttached(keyspace.get(owner), keyspace.get(key))) return key;
   return undefined;
 }
+
+/** Whether this is the owner key of a lease that another write has ended. It must not pass a fence. */
+export const isDetachedOwner = (keyspace: Keyspace, key: string): boolean =>
+  key.startsWith(ownerPrefix) && isLockKey(key) && leasedKeyOf(keyspace, key) === undefined;

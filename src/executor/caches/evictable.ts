@@ -1,7 +1,8 @@
 /** Calculates how much memory eviction can free. Cache sizes are not indexed, so this scans keys as needed. */
 
 import { trashHeads } from '../../commands/collections/trash.js';
-import { isLockKey } from '../../protocol/lock-keys.js';
+import { DATABASE_PREFIX_BYTES, hasDatabaseMark } from '../../protocol/databases.js';
+import { isLockKey, ownerKey } from '../../protocol/lock-keys.js';
 import { noPages, PAGE_KEY_BYTES, pageBytesOf, ValueType } from '../../store/collections.js';
 import { residentSize } from '../../store/resident.js';
 import { type KeyRange, type LiveRecord, logicalSize, type Store } from '../../store/store.js';
@@ -32,12 +33,19 @@ export function trashBytesIn(store: Store): number {
   return bytes;
 }
 
-/** Yields the cache keys in order, except lock keys. The store may change between two yields. */
+/** Whether a stored key belongs to a lock or a lease. To evict it would admit a second owner. */
+export function isOwned(store: Store, key: string): boolean {
+  const start = hasDatabaseMark(key) ? DATABASE_PREFIX_BYTES : 0;
+  const ownerRevision = store.revisionOf(key.slice(0, start) + ownerKey(key.slice(start)), store.logTime);
+  return isLockKey(key) || (ownerRevision !== 0 && ownerRevision === store.revisionOf(key, store.logTime));
+}
+
+/** Yields the cache keys in order, except those of locks and leases. The store may change between two yields. */
 export function* evictableKeys(store: Store, ranges: readonly KeyRange[]): Generator<string, undefined> {
   for (const [from, to] of ranges) {
     for (let start = from; ; ) {
       const page = store.keys(start, to, keysPerPage, store.logTime);
-      yield* page.filter((key) => !isLockKey(key));
+      yield* page.filter((key) => !isOwned(store, key));
       if (page.length < keysPerPage) break;
       start = `${page.at(-1)}\0`;
     }

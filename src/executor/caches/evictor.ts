@@ -36,13 +36,12 @@
 import { assert } from '../../base/assert.js';
 import { HEAD_BYTES, pad4 } from '../../base/format.js';
 import { MIB } from '../../base/sizes.js';
-import { isLockKey } from '../../protocol/lock-keys.js';
 import type { Proposal } from '../../raft/types.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import { growthOf } from '../../store/entry-operations.js';
 import type { Reservations } from '../long/reservations.js';
 import type { Caches } from './caches.js';
-import { EvictableScan, trashBytesIn } from './evictable.js';
+import { EvictableScan, isOwned, trashBytesIn } from './evictable.js';
 import type { Hits } from './hits.js';
 import { Lowering } from './lowering.js';
 import { victims } from './victims.js';
@@ -243,7 +242,10 @@ export class Evictor {
   }
 
   #isEvictable(key: string): boolean {
-    return this.#executor.caches.list.some(({ prefix }) => key.startsWith(prefix)) && !isLockKey(key);
+    return (
+      this.#executor.caches.list.some(({ prefix }) => key.startsWith(prefix)) &&
+      !isOwned(this.#executor.replica.store, key)
+    );
   }
 
   /** Called after the round is appended, with upper bounds for the resulting logical and resident bytes. */

@@ -6,13 +6,12 @@
  */
 
 import { assert } from '../../base/assert.js';
-import { isLockKey } from '../../protocol/lock-keys.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import { residentSize } from '../../store/resident.js';
 import { type LiveRecord, logicalSize, type SampledKey } from '../../store/store.js';
 import type { Reservations } from '../long/reservations.js';
 import type { Caches } from './caches.js';
-import { evictableKeys, hasPages, trashBytesOf } from './evictable.js';
+import { evictableKeys, hasPages, isOwned, trashBytesOf } from './evictable.js';
 import type { Hits } from './hits.js';
 
 interface Dependencies {
@@ -101,7 +100,7 @@ function sampleOf(
 ): SampledKey[] {
   const { store, env } = replica;
   const sampledKeys = store.sampleKeys(caches.ranges, sampleSize, logTime, () => env.random.float());
-  const sample = sampledKeys.filter(({ key }) => !isLockKey(key) && !chosenVictims.has(key));
+  const sample = sampledKeys.filter(({ key }) => !chosenVictims.has(key) && !isOwned(store, key));
   if (sample.length > 0) return sample;
   for (const key of evictableKeys(store, caches.ranges)) {
     const revision = chosenVictims.has(key) ? 0 : store.revisionOf(key, logTime);

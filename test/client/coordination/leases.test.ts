@@ -51,6 +51,25 @@ describe('a lease', () => {
       expect(await db.atomic().check('x', { exists: true }).commit({ fence })).toEqual({ ok: false, failed: 0 });
     }, one));
 
+  it('is no fence after a DEL and another SET NX of the same value', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      const fence = await db.lease('k', 'up', { ttlMs: 600_000 });
+      await db.rpush('app/list', ['a']);
+      await db.delete('k');
+      await db.command('SET', 'k', 'up', 'NX', 'PX', '600000');
+      for (const write of fencedWrites(db, fence)) await expect(write(), `${write}`).rejects.toMatchObject(lost);
+    }));
+
+  it('shares rounds among its fenced writes', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      const fence = await db.lease('k', 'up');
+      const { commit } = await cluster.status(await cluster.leader());
+      await Promise.all(Array.from({ length: 200 }, (_, n) => db.set(`${n}`, 'v', { fence })));
+      expect((await cluster.status(await cluster.leader())).commit - commit).toBeLessThan(20);
+    }));
+
   it('leaves a value that its own fenced transaction has written', () =>
     inCluster(async (cluster) => {
       const db = cluster.db();

@@ -1,6 +1,7 @@
 /** Locks and elections with many callers, and the mistakes that get an answer. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { realPlatform } from '../../../src/client/core/real-platform.js';
+import type { NodeRuntime } from '../../../src/server/main.js';
 import { calm } from '../../../src/sim/network.js';
 import type { SimCluster } from '../../../src/sim/sim.js';
 import { together } from '../transactions/support.js';
@@ -71,6 +72,49 @@ describe('many callers', () => {
       expect(locks.filter(Boolean)).toHaveLength(800);
       expect(await clients[0]!.db.command('COUNT', 'a')).toBe(800);
     }));
+
+  it('that wait behind a holder with fewer permits do not join it', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      const lock = await db.lock('migrate');
+      const waits = [2, 2, 100].map((permits) => track(db.semaphore('migrate', permits).acquire()));
+      await cluster.sleep(1_000);
+      expect(waits.map(({ isSettled }) => isSettled)).toEqual([false, false, false]);
+      await lock.release();
+      await cluster.sleep(100);
+      expect(waits.map(({ isSettled }) => isSettled)).toEqual([true, true, false]);
+    }, oneNode));
+
+  it('that wait for 200 permits all run, and the node reads a few keys for each', () =>
+    inCluster(async (cluster) => {
+      const semaphore = tapped(cluster).db.semaphore('a', 200);
+      const reads = vi.spyOn((cluster.node(1).running as NodeRuntime).store, 'read');
+      let [holders, peak] = [0, 0];
+      await together(1_500, (at) =>
+        semaphore.withPermit(async () => {
+          peak = Math.max(peak, ++holders);
+          await cluster.sleep(100 + (at % 50));
+          holders--;
+        }),
+      );
+      expect(peak).toBe(200);
+      expect(reads.mock.calls.length / 1_500).toBeLessThan(30);
+    }, oneNode));
+
+  it('whose renewals were late do not all queue again at once', () =>
+    inCluster(async (cluster) => {
+      await tapped(cluster).db.lock('a', { ttlMs: 600_000 });
+      const client = tapped(cluster);
+      for (let count = 0; count < 100; count++) track(client.db.lock('a', { ttlMs: 3_000 }));
+      await cluster.sleep(100);
+      client.host.pause();
+      await cluster.sleep(3_000);
+      client.host.resume();
+      await cluster.sleep(300);
+      expect(client.sent('ACQUIRE')).toBeLessThan(150);
+      await cluster.sleep(1_000);
+      expect(client.sent('ACQUIRE')).toBe(200);
+    }, oneNode));
 
   it('that try in many clients get all permits', () =>
     inCluster(async (cluster) => {
