@@ -6,7 +6,7 @@ import type { checkServerIdentity } from 'node:tls';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { argumentError, checkNames } from './db/arguments.js';
 import { type Addresses, type ConnectOptions, resolveCluster } from './db/connect.js';
-import { unansweredOption } from './ioredis-unanswered.js';
+import { hookOption, isVersion5, mayReconnect, subclassedClient } from './ioredis-setup.js';
 import { loginOf } from './login.js';
 import { identityCheck, pemTexts, type TlsOptions } from './tls.js';
 
@@ -43,7 +43,7 @@ type IoredisSettings = Login & {
   failoverDetector: boolean;
   sentinelCommandTimeout: number;
   sentinelReconnectStrategy: (attempt?: number) => number;
-  retryStrategy?: (attempt?: number) => number;
+  retryStrategy?: (attempt?: number) => number | null;
   sentinelRetryStrategy?: (attempt?: number) => number;
   maxRetriesPerRequest?: null;
   autoResendUnfulfilledCommands?: boolean;
@@ -68,7 +68,10 @@ type NodeRedisSettings = {
 const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database'];
 /** Reconnects quickly for as long as a failover takes, then slowly, because BullMQ reports each failed attempt. */
 const reconnectMs = (attempt = 0): number => (attempt <= 50 ? 100 : 1_000);
-const backoffMs = (attempt = 0): number => Math.min(25 * 2 ** attempt, 2_000);
+
+function backoffMs(this: object | undefined, attempt = 0): number | null {
+  return mayReconnect(this) ? Math.min(25 * 2 ** attempt, 2_000) : null;
+}
 
 /**
  * By default, ioredis hears nothing from a restarted sentinel for a minute. Version 5 keeps that delay, because it does
@@ -76,16 +79,36 @@ const backoffMs = (attempt = 0): number => Math.min(25 * 2 ** attempt, 2_000);
  * likeliest to be slow, or to be left in a failover. For the same reason, that command gets no timeout.
  */
 function resubscribeMs(this: unknown, attempt = 0): number {
-  // ioredis calls a retry strategy on the options of its connection. Only version 6 has the option `protocol`.
+  // ioredis calls a retry strategy on the options of its connection.
   const options = this as { commandTimeout: unknown } | undefined;
-  if (!options || 'protocol' in options) return attempt <= 60 ? 1_000 : 10_000;
+  if (!options || !isVersion5(options)) return attempt <= 60 ? 1_000 : 10_000;
   options.commandTimeout = undefined;
   return 60_000;
 }
 
-/** The options for `new Redis(…)` of ioredis, or for the `connection` of BullMQ. `addresses`: as for `connect`. */
+/**
+ * Creates a client of ioredis that follows the leader, and sends no write twice. `Redis` is the class that ioredis
+ * exports, and `addresses` are as for `connect`. `settings` adds or overrides options of ioredis.
+ */
+export function createIoredis<R extends { readonly options: object }>(
+  Redis: new (options: IoredisSettings) => R,
+  addresses?: Addresses,
+  options: IoredisClientOptions & { readonly settings?: R['options'] | undefined } = {},
+): R {
+  if (!Redis?.prototype?.setStatus || Redis.prototype.nodes)
+    throw argumentError('the first argument of createIoredis', 'the class Redis of ioredis 5 or 6', Redis);
+  checkNames('createIoredis', options, [...optionNames, 'queue', 'settings']);
+  const { settings, ...others } = options;
+  return subclassedClient(Redis, { ...ioredisSettings(addresses, others), ...settings });
+}
+
+/** The options for a package that creates its clients of ioredis itself, such as the `connection` of BullMQ. */
 export function ioredisOptions(addresses?: Addresses, options: IoredisClientOptions = {}): IoredisSettings {
   checkNames('ioredisOptions', options, [...optionNames, 'queue']);
+  return { ...ioredisSettings(addresses, options), ...hookOption() };
+}
+
+function ioredisSettings(addresses: Addresses | undefined, options: IoredisClientOptions): IoredisSettings {
   const { queue = false } = options;
   if (typeof queue !== 'boolean') throw argumentError('queue', 'true or false', queue);
   const { nodes, name, tls, login, database } = settingsOf(addresses, options);
@@ -97,7 +120,7 @@ export function ioredisOptions(addresses?: Addresses, options: IoredisClientOpti
     sentinelCommandTimeout: 1_000,
     sentinelReconnectStrategy: resubscribeMs,
     ...(queue && { retryStrategy: reconnectMs, sentinelRetryStrategy: reconnectMs, maxRetriesPerRequest: null }),
-    ...(!queue && { autoResendUnfulfilledCommands: false, retryStrategy: backoffMs, ...unansweredOption() }),
+    ...(!queue && { autoResendUnfulfilledCommands: false, retryStrategy: backoffMs }),
     ...(tls && { tls, sentinelTLS: tls, enableTLSForSentinelMode: true }),
     ...(login && { ...login, sentinelUsername: login.username, sentinelPassword: login.password }),
   };

@@ -1,7 +1,7 @@
 /** `ioredisOptions` and `nodeRedisOptions`. test/redis/failover runs them against failing leaders. */
 import { EventEmitter, once } from 'node:events';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { ioredisOptions, nodeRedisOptions } from '../../src/client/client.js';
+import { createIoredis, ioredisOptions, nodeRedisOptions } from '../../src/client/client.js';
 
 it('passes addresses, name, TLS and login to both the sentinel and the leader connections', () => {
   const given = ['a:1, [::1]:2', { token: 'app:x:y', tls: { serverName: 'db' }, masterName: 'shop' }] as const;
@@ -54,6 +54,23 @@ it('hooks the construction of emitters only once, and leaves those of others alo
   const other = new Other({ captureRejections: true });
   other.on('event', () => Promise.reject(new Error(other.options.name))).emit('event');
   return expect(once(other, 'error')).resolves.toEqual([new Error('other')]);
+});
+
+it('createIoredis passes its settings to the client and its duplicates, and needs no hook', () => {
+  class Redis {
+    readonly options: object;
+    constructor(options: object) {
+      this.options = options;
+    }
+    setStatus(): void {}
+    duplicate(_override: object): Redis {
+      return new Redis({});
+    }
+  }
+  const { options } = createIoredis(Redis, 'a:1', { database: 2, settings: { name: 'shop' } }).duplicate({ x: 1 });
+  expect(options).toMatchObject({ db: 2, name: 'shop', x: 1, autoResendUnfulfilledCommands: false });
+  expect(options).not.toHaveProperty('distributedSetUp');
+  expect(() => createIoredis('a:1' as never)).toThrow('must be the class Redis of ioredis 5 or 6, not a string');
 });
 
 it('reads the environment only if no addresses are given', () => {

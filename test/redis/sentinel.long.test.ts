@@ -3,6 +3,7 @@
  * programs in failover/ read the code from those files. secure.long.test.ts runs the connections with TLS.
  */
 import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type NodePlace, runProgram } from '../support/cluster.js';
@@ -12,6 +13,10 @@ import { newestVersion } from './server.js';
 
 const run = promisify(execFile);
 const aborted = 'Command aborted due to connection close';
+const bun = join(
+  root,
+  `test/redis/node_modules/@oven/bun-linux-${process.arch === 'arm64' ? 'aarch64' : 'x64'}/bin/bun`,
+);
 let cluster: Cluster;
 
 beforeAll(async () => void (await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root })));
@@ -77,7 +82,42 @@ describe('one node', () => {
     });
   });
 
-  describe.each(['ioredis-5', 'ioredis'])('a subscriber of %s whose connection breaks', (version) => {
+  const runCase = (program: string, ...args: readonly string[]) =>
+    run(program, ['test/redis/failover/resubscribe.mjs', ...args, String(cluster.node(1).port)], {
+      cwd: root,
+      timeout: 60_000,
+    });
+  const interrupt = async (...args: Parameters<typeof runCase>) => JSON.parse((await runCase(...args)).stdout);
+
+  it.each([
+    ['ioredis', 'ioredisOptions', 'a write of another client', `${aborted}; PONG`],
+    ['ioredis', 'queue', 'a reset', 'nothing'],
+    ['ioredis-5', 'queue', 'a reset', 'nothing'],
+  ])('on Bun, %s with %s needs no hook for %s', async (version, form, name, outcome) => {
+    expect(await interrupt(bun, version, form, name)).toEqual({ outcome, heard: ['n*', 'news'] });
+  });
+
+  it.each([
+    ['ioredis', 'a reset'],
+    ['ioredis-5', 'a write of another client'],
+  ])('on Bun, %s with ioredisOptions names createIoredis after %s', async (version, name) => {
+    // During a top-level await, Bun reports an uncaught error and goes on.
+    const { stderr } = await runCase(bun, version, 'ioredisOptions', name).catch((failure) => failure);
+    expect(stderr).toMatch(/^error: .*create it with createIoredis\(Redis, addresses\)/m);
+  });
+
+  it('the ioredis 5 of a queue reconnects after an announcement during its lookup', async () => {
+    const { outcome } = await interrupt(process.execPath, 'ioredis-5', 'queue', 'an announcement during the lookup');
+    expect(outcome).toBe('ready');
+  });
+
+  describe.each(
+    ['ioredis-5', 'ioredis'].flatMap((version) => [
+      [version, 'createIoredis', 'Node.js'],
+      [version, 'createIoredis', 'Bun'],
+      [version, 'ioredisOptions', 'Node.js'],
+    ]),
+  )('a subscriber of %s with %s on %s, whose connection breaks', (version, form, runtime) => {
     it.each([
       ['an announcement', 'nothing', ['n*', 'news']],
       ['an announcement, without retries', 'nothing', ['n*', 'news']],
@@ -87,14 +127,14 @@ describe('one node', () => {
       ['a reset, with a waiting SUBSCRIBE', '3', ['more', 'n*', 'news']],
       ['a reset, with a waiting UNSUBSCRIBE', '1', ['n*']],
       ['a reset in the handshake, with a waiting SUBSCRIBE', '3', ['more', 'n*', 'news']],
+      ['an announcement during the lookup', 'ready', ['n*', 'news']],
       ['a later UNSUBSCRIBE', '1', ['n*']],
       ['half of the replies to a SUBSCRIBE', '3', ['more', 'n*', 'news']],
       ['an unanswered write', `${aborted}; counted 1`, ['news']],
       ['the end of the client', 'Connection is closed.', []],
     ])('has the right subscriptions, and sends no write twice, after %s', async (name, outcome, heard) => {
-      const args = ['test/redis/failover/resubscribe.mjs', version, name, String(cluster.node(1).port)];
-      const { stdout } = await run(process.execPath, args, { cwd: root, timeout: 60_000 });
-      expect(JSON.parse(stdout)).toEqual({ outcome, heard });
+      const program = runtime === 'Bun' ? bun : process.execPath;
+      expect(await interrupt(program, version, form, name)).toEqual({ outcome, heard });
     });
   });
 

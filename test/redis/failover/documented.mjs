@@ -34,7 +34,7 @@ async function counter(make, key) {
 /** The subscriber is a client of its own, because a command that fails would make it look for the leader. */
 async function counterAndSubscriber(make, key, version) {
   const [client, subscriber] = [await make(), await make()];
-  // Only `ioredisOptions` lets a subscriber resend its subscription by itself (resubscribe.mjs).
+  // Only `createIoredis` lets a subscriber resend its subscription by itself (resubscribe.mjs).
   if (version === 'ioredis-5' && !subscriber.isCluster && !subscriber.options.sentinels)
     Object.assign(subscriber.options, await run('docs/reference/redis.md', 'resend', { ports }));
   let heard;
@@ -100,8 +100,8 @@ const kinds = [
   [/= connect\(/, counter, always],
   [/= await Client\.connect\(/, shortLived, []],
   // Without its offline queue, a client refuses commands until it has connected.
-  [/= new Redis\(.*enableOfflineQueue: false/s, counter, always, ioredis],
-  [/= new Redis\(ioredisOptions/, counterAndSubscriber, always, ioredis],
+  [/= createIoredis\(.*enableOfflineQueue: false/s, counter, always, ioredis],
+  [/= createIoredis\(/, counterAndSubscriber, always, ioredis],
   [/= new Cluster\(/, counterAndSubscriber, always, ioredis],
   [/= new Redis\(/, counterAndSubscriber, [], ioredis],
   [/= createSentinel\(/, counterAndSubscriber, always, nodeRedis],
@@ -117,7 +117,7 @@ const kinds = [
 
 /** A call that connects, in a block of any language or in prose. `connect(addresses, options)` is a signature. */
 const connecting =
-  /(new (Redis(?!Store)\S*?|Cluster|Queue|Bull|Bee)|create(Client|Cluster|Sentinel))\(.+|\b(Worker|connect)\(['[].+/g;
+  /(new (Redis(?!Store)\S*?|Cluster|Queue|Bull|Bee)|create(Client|Cluster|Sentinel|Ioredis))\(.+|\b(Worker|connect)\(['[].+/g;
 
 /** The calls in the docs that no snippet runs. */
 function untested() {

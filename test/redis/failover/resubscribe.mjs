@@ -1,13 +1,18 @@
 /**
- * Breaks the connections of clients with `ioredisOptions` at awkward moments: `node resubscribe.mjs VERSION CASE PORT`.
- * It is a program of its own, because ioredis 5 can end it with an unhandled rejection.
+ * Breaks the connections of a client at awkward moments: `node resubscribe.mjs VERSION FORM CASE PORT`. FORM is
+ * `createIoredis`, `ioredisOptions` or `queue`. It is a program of its own, because an error can end it, and for Bun.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { run } from './snippets.mjs';
+import { createIoredis, ioredisOptions } from '../../../dist/client/client.js';
 
-const [version, name, port] = process.argv.slice(2);
-const open = () => run('docs/reference/redis.md', 'redis', { ports: [port], version });
-const [publisher, original] = [await open(), await open()];
+const [version, form, name, port] = process.argv.slice(2);
+const { Redis } = await import(version);
+const address = `127.0.0.1:${port}`;
+const open = () =>
+  form === 'createIoredis'
+    ? createIoredis(Redis, address)
+    : new Redis(ioredisOptions(address, { queue: form === 'queue' }));
+const [publisher, original] = [open(), open()];
 const overrides = {
   'no retries and no ready check': { maxRetriesPerRequest: 0, enableReadyCheck: false },
   'an announcement, without retries': { maxRetriesPerRequest: 0 },
@@ -64,6 +69,21 @@ const cases = {
   'a reset, with a waiting SUBSCRIBE': () => twice('subscribe', reset, () => subscriber.subscribe('more')),
   'a reset, with a waiting UNSUBSCRIBE': () => twice('subscribe', reset, () => subscriber.unsubscribe('news')),
   'a reset in the handshake, with a waiting SUBSCRIBE': () => twice('info', reset, () => subscriber.subscribe('more')),
+  async 'an announcement during the lookup'() {
+    while (!subscriber.connector.failoverDetector) await sleep(10);
+    const [{ client: sentinel }] = subscriber.connector.failoverDetector.sentinels;
+    reset();
+    await next('connecting');
+    sentinel.emit('message', '+switch-master', `mymaster 127.0.0.1 1 127.0.0.1 ${port}`);
+    return Promise.race([next('ready').then(() => 'ready'), next('end').then(() => 'ended')]);
+  },
+  async 'a write of another client'() {
+    await original.ping();
+    original.stream.pause();
+    const write = outcomeOf(original.set('written', port));
+    original.stream.destroy();
+    return `${await write}; ${await original.ping()}`;
+  },
   async 'a later UNSUBSCRIBE'() {
     await twice('subscribe', reset);
     return outcomeOf(subscriber.unsubscribe('news'));

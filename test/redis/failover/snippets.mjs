@@ -80,8 +80,5 @@ export async function run(file, name, { ports, version = '', edit = (code) => co
   process.env.DISTRIBUTED_ADDRESSES = ports.map((port) => `127.0.0.1:${port}`).join();
   const scope = { load, password, console: { log() {}, error() {} } };
   const make = new AsyncFunction(...Object.keys(scope), `${code}\nreturn ${name};`);
-  const made = await make(...Object.values(scope));
-  // As docs/reference/redis.md says, an announcement may end a client of this version.
-  if (version === 'ioredis-5' && made.options.sentinels) made.on('end', () => made.connect().catch(() => {}));
-  return made;
+  return make(...Object.values(scope));
 }
