@@ -28,7 +28,9 @@ type Inspect = (record: Found) => Promise<void>;
 export const maxReportedIds = 100;
 /** A slow schema must not hold up the process, and with it the renewal of its locks. */
 const maxBusyMs = 20;
-const [firstBatch, maxBatch, keysPerListing] = [15, 240, 1_000];
+const firstBatch = 15;
+export const maxBatch = 240;
+const keysPerListing = 1_000;
 /** An import starts each TTL when it writes that key, so a record and its entries can differ slightly. */
 const maxTtlSkewMs = 5_000;
 const isSameTtl = (a: number, b: number): boolean => a < 0 === b < 0 && Math.abs(a - b) <= maxTtlSkewMs;

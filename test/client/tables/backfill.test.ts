@@ -4,7 +4,7 @@ import { type Db, defineTable } from '../../../src/client/client.js';
 import { tapped } from '../coordination/support.js';
 import { onOneNode } from '../messaging/support.js';
 import { rejectionOf, together } from '../transactions/support.js';
-import { all, clean, Plain, schemaOf, type User } from './support.js';
+import { all, clean, dump, Plain, schemaOf, type User } from './support.js';
 
 const withSchema = (convert: (user: User) => User) =>
   defineTable('app/users', { schema: schemaOf(convert), indexes: { byTeam: ['team'] } });
@@ -44,6 +44,42 @@ it('an index is not built on a field that comes from a value that is converted a
     const users = db.table(withSchema(({ id, score }) => ({ id, score: score! * 100, team: `${score! * 100}` })));
     await expect(users.sync()).rejects.toThrow(/record "u0".*score: the schema changes its own output/);
     expect((await rejectionOf(users.page('byTeam'))).code).toBe('no-index');
+  }));
+
+it.each<[string, User[], (user: User) => User, boolean]>([
+  [
+    'stored values',
+    [
+      { id: 'y', email: 'e' },
+      { id: 'z', email: 'e' },
+    ],
+    (user) => user,
+    false,
+  ],
+  [
+    'stored values, with backfill',
+    [
+      { id: 'y', email: 'e' },
+      { id: 'z', email: 'e' },
+    ],
+    (user) => user,
+    true,
+  ],
+  ['defaults', [{ id: 'y' }, { id: 'z' }], (user) => ({ email: user.score ? user.id : 'e', ...user }), false],
+  ['a default and a stored value', [{ id: 'z', email: 'u9' }], (user) => ({ email: user.id, ...user }), false],
+])('a sync that fails for a duplicate among %s has changed no record', (_, last, convert, backfill) =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 100);
+    for (const user of last) await db.table(Plain).insert(user);
+    const before = await dump(db);
+    const schema = schemaOf<User>((user) => ({ team: 'none', ...convert(user) }));
+    const Next = defineTable('app/users', { schema, unique: { email: ['email'] }, indexes: { byTeam: ['team'] } });
+    const error = await rejectionOf(db.table(Next).sync({ backfill }));
+    expect(error).toMatchObject({
+      code: 'duplicate',
+      message: expect.stringMatching(/records .*"z".* the same email/),
+    });
+    expect(await dump(db)).toEqual(before);
   }));
 
 it('backfill adds a default that has defaults of its own', () =>

@@ -1,8 +1,8 @@
 /** Ordinary mistakes in a transaction's function get errors that name them. */
 import { describe, expect, it } from 'vitest';
-import type { Db, Transaction } from '../../../src/client/client.js';
+import { type Db, defineTable, type Transaction } from '../../../src/client/client.js';
 import { withDb } from '../simulated.js';
-import { Users, userOf } from '../tables/support.js';
+import { type User, Users, userOf } from '../tables/support.js';
 import { collectWarnings, rejectionOf, withCluster } from './support.js';
 
 describe('a missing await', () => {
@@ -22,6 +22,39 @@ describe('a missing await', () => {
       const message = expect.stringContaining('an await is missing: SET');
       expect(await rejectionOf(call)).toMatchObject({ code: 'closed', definite: true, message });
       expect(await db.command('EXISTS', 'other', 'a', 'b', 'count')).toBe(0);
+    }));
+
+  it('before an update that the schema refuses fails the whole transaction, unless the refusal is caught', () =>
+    withCluster(async (db) => {
+      const validate = (value: unknown) =>
+        (value as User).score! < 0 ? { issues: [{ message: 'overdrawn' }] } : { value: value as User };
+      const Accounts = defineTable<User, User>('app/accounts', { schema: { '~standard': { validate } } });
+      for (const [id, score] of Object.entries({ a: 5, b: 0 })) await db.table(Accounts).insert({ id, score });
+      const scores = async () => (await db.table(Accounts).getMany(['a', 'b'])).map((account) => account!.score);
+      const transfer = (handle: (debit: Promise<unknown>) => unknown) =>
+        db.transaction(async (tx) => {
+          handle(tx.table(Accounts).update('a', { score: -5 }));
+          await tx.table(Accounts).update('b', { score: 10 });
+        });
+      await expect(transfer(() => {})).rejects.toMatchObject({
+        code: 'invalid',
+        message: expect.stringContaining('overdrawn'),
+      });
+      expect(await scores()).toEqual([5, 0]);
+      await transfer((debit) => debit.catch(() => {}));
+      expect(await scores()).toEqual([5, 10]);
+    }));
+
+  it("before a read fails the transaction if a table's write follows, even one that is refused", () =>
+    withCluster(async (db) => {
+      const call = db.transaction(async (tx) => {
+        await tx.set('other', '1');
+        tx.get('a')
+          .then(() => tx.table(Users).insert({ id: '' }))
+          .catch(() => {});
+      });
+      await expect(call).rejects.toThrow('an await is missing');
+      expect(await db.exists('other')).toBe(false);
     }));
 
   it('is noticed even if the connection breaks before the write', () =>

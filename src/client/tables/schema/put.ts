@@ -17,7 +17,7 @@ export interface Replacement extends Encoded {
 
 /** Rejects if the schema would go on changing a field that was given. */
 export async function replacementFrom(table: AnyDefinition, input: unknown): Promise<Replacement> {
-  // The schema may change its input, and the caller may reuse it.
+  // The caller may reuse its input while the schema runs.
   const given = isObject(input) ? copyOf({ ...input }) : {};
   const record = await validated(table, input);
   const isGiven = (change: Difference) => !(isAddition(change) && change.path.length === 1);

@@ -7,9 +7,8 @@
  */
 import type { AnyDefinition } from '../definition.js';
 import type { Fields } from '../layout.js';
-import { convertedAgain, reordered, undecided } from '../problems.js';
+import { convertedAgain, isTableError, pathOf, reordered, storedValueRefused, undecided } from '../problems.js';
 import {
-  copyOf,
   type Difference,
   differences,
   fieldOf,
@@ -17,7 +16,9 @@ import {
   isRemoval,
   isSameAt,
   overlapTest,
+  type Path,
   restored,
+  valueAt,
   withValues,
 } from './differences.js';
 import { type Encoded, encode, outputOf, replacementsIn, retiredIn, validated } from './records.js';
@@ -63,13 +64,19 @@ export async function examine(table: AnyDefinition, stored: Fields, output: Fiel
   };
 }
 
-/** Like `examine`, but it runs the schema, and rejects if that refuses the record. */
-export const examineValid = async (table: AnyDefinition, record: Fields): Promise<Examined> =>
-  examine(table, record, (await validated(table, copyOf(record))).fields);
+/** Like `examine`, but it runs the schema, and rejects if that refuses the record, which was made from `stored`. */
+export async function examineValid(table: AnyDefinition, record: Fields, stored: Fields): Promise<Examined> {
+  const isStored = (path: Path) => valueAt(stored, path) !== undefined && isSameAt(path, stored, record);
+  const { fields } = await validated(table, record).catch((error: unknown) => {
+    const issues = isTableError(error, 'invalid') ? error.cause : [];
+    throw issues.length > 0 && issues.map(pathOf).every(isStored) ? storedValueRefused(table, issues) : error;
+  });
+  return examine(table, record, fields);
+}
 
 /** Adds the missing values, replaces the retired ones, and changes nothing else. Undefined if there are neither. */
 export async function completed(table: AnyDefinition, stored: Fields): Promise<Encoded | undefined> {
-  const found = await examineValid(table, stored);
+  const found = await examineValid(table, stored, stored);
   const { fields, added, retired, contest, misplaced } = found;
   if (added.length + misplaced.length + retired.length === 0) return undefined;
   if (contest.successors[0]) throw undecided(table, contest.successors[0]);
