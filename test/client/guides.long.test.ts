@@ -86,7 +86,10 @@ it('first application: prints what the guide shows, also beside the data of an e
 
 it('token streams: an early and a late reader get the whole answer, in 20 processes at once', async () => {
   for (const run of Array.from({ length: 20 }, () => start('token-streams')))
-    expect([await run.finish(60_000), run.stdout], run.stderr).toMatchObject([{ code: 0 }, 'Hello, world\n'.repeat(2)]);
+    expect([await run.finish(60_000), run.stdout], run.stderr).toMatchObject([
+      { code: 0 },
+      'Hello, world 🌍\n'.repeat(2),
+    ]);
 });
 
 it('transactions: three of five orders are sold, and each is shipped once', async () => {

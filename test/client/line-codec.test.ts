@@ -41,8 +41,8 @@ describe('arguments', () => {
     expect(line).toBe('SET "a b" "" "\\"x" "l\\nf" "t\t\\\\\\""\n');
   });
 
-  it('encode a lone surrogate as U+FFFD', () => {
-    expect(encodeLine(['\ud800']).toString()).toBe('\ufffd\n');
+  it('refuse a lone surrogate', () => {
+    expect(() => encodeLine(['\ud800'])).toThrow('half of a surrogate pair');
   });
 });
 

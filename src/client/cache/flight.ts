@@ -16,6 +16,7 @@ import { onAbort } from '../core/abort.js';
 import { DistributedError, withoutCluster } from '../core/errors.js';
 import type { Timer } from '../core/platform.js';
 import type { Word } from '../line-codec.js';
+import { copyOf } from '../tables/schema/differences.js';
 import type { Copies } from './copies.js';
 import type { Settings } from './options.js';
 import type { Remote, RemoteEntry } from './remote.js';
@@ -144,18 +145,30 @@ export class Flight {
     const abandonTimer = this.#backgroundTimer(settings.maxWaitMs, this.#abandon);
     if (this.#lease) this.#renewLater(this.#lease);
     else this.#unleasedStart = { since: this.#remote.core.now(), outage: this.#remote.outage };
+    let value: unknown;
     let stored: Word | undefined;
     try {
-      const value = await this.#miss.compute();
-      if (value !== undefined) stored = toStored(encoding, value);
+      value = await this.#miss.compute();
+      if (value !== undefined) stored = this.#encode(value);
     } finally {
       abandonTimer.cancel();
       this.#renewalTimer?.cancel();
       this.#renewalTimer = undefined;
       await this.#storeOrMark(stored);
     }
-    const payload = stored === undefined ? undefined : decodePayload(encoding, Buffer.from(stored));
+    const payload = stored ? decodePayload(encoding, Buffer.from(stored)) : { bytes: 0, copy: () => copyOf(value) };
     return { payload, validAt: this.#validAt, isHit: false };
+  }
+
+  /** Returns undefined for a value that the encoding does not preserve. Its callers still get it. */
+  #encode(value: unknown): Word | undefined {
+    try {
+      return toStored(this.#host.encoding, value);
+    } catch (error) {
+      this.#remote.counts.refused++;
+      this.#remote.warn('encoding', `did not store a computed value: ${(error as Error).message}`);
+      return undefined;
+    }
   }
 
   async #storeOrMark(stored: Word | undefined): Promise<void> {

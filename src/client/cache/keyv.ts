@@ -49,7 +49,7 @@ export class KeyvDistributed extends EventEmitter {
 
   /** The namespace, encoded so that no namespace is a prefix of another. */
   get #encodedNamespace(): string {
-    return `${encodeURIComponent(this.#namespace.toWellFormed())}:`;
+    return `${encodeURIComponent(this.#namespace)}:`;
   }
 
   get stats(): CacheStats {

@@ -5,6 +5,7 @@
 import { isMap, isUint8Array } from 'node:util/types';
 import { databaseForm, isDatabase } from '../../protocol/databases.js';
 import type { CallOptions, Fence } from '../core/core.js';
+import { checkWellFormed } from '../line-codec.js';
 
 /** The longest TTL that a node accepts. */
 export const maxTtlMs = 1e13;
@@ -17,10 +18,13 @@ export function argumentError(name: string, expected: string, value: unknown): T
   return new TypeError(`${name} must be ${expected}, not ${isShown ? String(value) : kind}`);
 }
 
-export function checkString(name: string, value: unknown): string {
+/** For a string that is not sent as it is. */
+export function checkAnyString(name: string, value: unknown): string {
   if (typeof value !== 'string') throw argumentError(name, 'a string', value);
   return value;
 }
+
+export const checkString = (name: string, value: unknown): string => checkWellFormed(name, checkAnyString(name, value));
 
 export function checkInteger(name: string, value: unknown, min: number, max = Number.MAX_SAFE_INTEGER): number {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value;

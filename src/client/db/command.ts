@@ -9,7 +9,7 @@ import { redisRows } from '../../protocol/redis-commands.js';
 import type { CallOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import type { Answer } from '../core/reply.js';
-import type { Word } from '../line-codec.js';
+import { checkWellFormed, type Word } from '../line-codec.js';
 import { argumentError, checkOptions, checkString } from './arguments.js';
 import { type Convert, convertReply, isSet, refuseFence, type Target } from './keys.js';
 
@@ -142,7 +142,8 @@ function nonBlockingForm(name: string, args: readonly Word[]): string | undefine
 const keyword = (arg: Word = ''): string => Buffer.from(arg.slice(0, 32)).toString().toUpperCase();
 
 function argOf(value: unknown, at: number): Word {
-  if (typeof value === 'string' || isUint8Array(value)) return value;
+  if (typeof value === 'string') return checkWellFormed(`argument ${at + 1} of the command`, value);
+  if (isUint8Array(value)) return value;
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isNaN(value))) return String(value);
   throw argumentError(`argument ${at + 1} of the command`, 'a string, a number or a Uint8Array', value);
 }

@@ -27,7 +27,7 @@ export function followStream<T, In>(
   name: string,
   options: FollowOptions = {},
 ): AsyncIterableIterator<StreamEntry<T>> {
-  const key = (prefix + checkString('key', name)).toWellFormed();
+  const key = prefix + checkString('key', name);
   checkOptions('follow', options, 'after');
   let { after = '0-0' } = options;
   if (!isId(checkString('after', after)))

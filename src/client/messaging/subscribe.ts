@@ -125,8 +125,7 @@ export function subscribe<T, In>(
   const isPattern = isSet('patterns', options.patterns);
   const prefix = isPattern ? scope.prefix.replace(/[\\*?[]/g, '\\$&') : scope.prefix;
   const names = Array.from(channels, (name, at) => prefix + checkString(`channels[${at}]`, name));
-  // Normalize the names to the form that the node returns, with U+FFFD for lone surrogates.
-  return listen(scope, [...new Set(names.map((name) => Buffer.from(name).toString()))], isPattern, options);
+  return listen(scope, [...new Set(names)], isPattern, options);
 }
 
 async function listen<T, In>(

@@ -17,9 +17,7 @@ type Value = string | null;
 
 /** Returns undefined if another spelling could name the same field. */
 const nameOf = ([, key, field]: readonly Word[]): string | undefined =>
-  typeof key === 'string' && typeof field === 'string' && key.isWellFormed() && field.isWellFormed()
-    ? `${key.length} ${key}${field}`
-    : undefined;
+  typeof key === 'string' && typeof field === 'string' ? `${key.length} ${key}${field}` : undefined;
 
 export class KnownFields {
   #values: Map<string, Value> | undefined;

@@ -58,6 +58,18 @@ describe('values', () => {
       }
     }));
 
+  it(
+    'getOrSet returns a value that JSON cannot preserve, stores nothing, and warns once',
+    withTwo(async (_, { cache, warnings }) => {
+      const compute = () => ({ average: 0 / 0 });
+      const [one, other] = await Promise.all([cache.getOrSet('k', compute), cache.getOrSet('k', compute)]);
+      expect([one, other, one === other]).toEqual([compute(), compute(), false]);
+      expect([await cache.get('k'), await cache.getOrSet('k', () => 1n)]).toEqual([undefined, 1n]);
+      expect(warnings.filter((text) => text.includes('did not store'))).toEqual([expect.stringContaining('NaN')]);
+      expect([await cache.getOrSet('k', () => 2), await cache.get('k')]).toEqual([2, 2]);
+    }),
+  );
+
   it('a value that JSON cannot preserve is refused, and MessagePack preserves it', () =>
     inCluster(async (cluster) => {
       const packed = app(cluster, { encoding: 'msgpack' });
@@ -72,7 +84,7 @@ describe('values', () => {
         const { cache } = app(cluster);
         await cache.set('k', { empty: {}, date: new Date() });
         expect(() => cache.set('k', { inner })).toThrow(`the ${inner.constructor.name} in`);
-        await expect(cache.getOrSet('j', () => ({ inner }))).rejects.toThrow(TypeError);
+        expect(await cache.getOrSet('j', () => ({ inner }))).toEqual({ inner });
       }
       const value = { lossy, others: [new Date(-5), 1n, -(2n ** 90n), 2 ** 53, 0.1, undefined, new Map(), {}, /a/g] };
       for (let call = 0; call < 4; call++) {
@@ -146,7 +158,6 @@ describe('values', () => {
       expect(() => db.cache('p', {} as never)).toThrow(/ttlMs must be/);
       expect(() => cache.set('k', 1, { ttl: 1 } as never)).toThrow(/no option 'ttl'/);
       expect(() => cache.getOrSet('k', 1 as never)).toThrow(/compute must be a function/);
-      await expect(cache.getOrSet('k', () => 1n)).rejects.toThrow(/JSON/);
       expect(db.cache('é/', { ttlMs: 600_000 })).toBe(cache);
       await db.close();
       await expect(cache.get('k')).rejects.toMatchObject({ code: 'closed' });
@@ -272,7 +283,7 @@ describe('a local copy', () => {
   it.each([0, 3])('is dropped by any change of its key in database %i', (database) =>
     inCluster(
       async (cluster) => {
-        const [a, b, key] = [app(cluster, {}, database), app(cluster, {}, database), 'k \ud800'];
+        const [a, b, key] = [app(cluster, {}, database), app(cluster, {}, database), 'k é'];
         const overrun = () => b.db.set('other', 'x'.repeat(10_000));
         const flushes = [() => b.db.command('FLUSHDB'), () => redis(cluster, 'FLUSHALL')];
         for (const write of [() => b.cache.set(key, 2), () => b.cache.delete(key), ...flushes, overrun]) {
