@@ -91,7 +91,11 @@ async function handle({ method, url = '', headers }, response, signal) {
   if (route !== 'GET /orders') return reply(response, 404, 'not found');
 
   // Each event is the whole list. So a tab can reconnect to any server, and a slow one skips to the latest list.
-  response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
+  response.writeHead(200, {
+    'content-type': 'text/event-stream; charset=utf-8',
+    'cache-control': 'no-store',
+    'x-accel-buffering': 'no', // nginx would hold the events back
+  });
   for await (const { items } of orders.live('byCustomer', { where: { customer }, reverse: true, limit: 20, signal }))
     if (!response.write(`data: ${JSON.stringify(items)}\n\n`)) await once(response, 'drain', { signal });
   return response.end();

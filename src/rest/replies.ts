@@ -27,14 +27,30 @@ export const jsonFormat: Format = {
 
 export const base64Format: Format = { ...jsonFormat, isBase64: true };
 
-/** The format of server-sent events. Line breaks are escaped, as Upstash's client treats each line as an event. */
+/** Python's requests assumes Latin-1 without a charset. The other headers keep proxies from holding events back. */
+export const eventHeaders = {
+  'Content-Type': 'text/event-stream; charset=utf-8',
+  'Cache-Control': 'no-store, no-transform',
+  'X-Accel-Buffering': 'no',
+};
+
+/** JSON allows U+0085, U+2028 and U+2029 in a string, but Python ends a line at them. */
+export const escapeUnicodeBreaks = (utf8: string): string =>
+  utf8.replace(/\xc2\x85|\xe2\x80[\xa8\xa9]/g, (bytes) =>
+    bytes.length === 2 ? '\\u0085' : bytes[2] === '\xa8' ? '\\u2028' : '\\u2029',
+  );
+
+/**
+ * The format of server-sent events. Line breaks are escaped, as Upstash's client treats each line as an event. Only
+ * data is followed by an empty line, because some libraries report an event for each.
+ */
 export const eventFormat: Format = {
   isBase64: false,
   quote: '',
   brackets: ['', ''],
   nil: '',
   outcome: { result: 'data: ', error: 'data: ', end: '\n\n' },
-  escape: (text) => text.replaceAll('\n', '\\n').replaceAll('\r', '\\r'),
+  escape: (text) => escapeUnicodeBreaks(text).replaceAll('\n', '\\n').replaceAll('\r', '\\r'),
 };
 
 /** Converts RESP2 replies to a `Format`. Integers are copied as text, so they lose no precision. */

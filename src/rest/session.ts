@@ -72,6 +72,11 @@ export class Session {
     this.#login = { user, digest: digestOf(this.#node.env.secrets, bytes) };
   }
 
+  /** Undefined until the node belongs to a cluster. */
+  get clusterId(): Uint8Array | undefined {
+    return this.#node.replica.log.bootstrap?.clusterId;
+  }
+
   /** Whether a further request may use this session. */
   serves({ authorization, host }: IncomingHttpHeaders): boolean {
     return !this.link.isClosed && authorization === this.#headers.authorization && host === this.#headers.host;

@@ -103,6 +103,14 @@ it('a bad command fails alone in a pipeline, but discards a whole transaction', 
   expect((await call(`${url}/multi-exec`, batch('LPOP p', 'INCR p'))).body).toEqual([error, { result: 3 }]);
 });
 
+it('refuses a command with half of a surrogate pair, and runs the rest of its pipeline', async () => {
+  const { body } = await call(`${url}/pipeline`, [
+    ['SET', 'token', '\ud83d'],
+    ['GET', 'token'],
+  ]);
+  expect(body).toEqual([failure(400, /half of a surrogate pair/).body, { result: null }]);
+});
+
 it('a null argument fails only its own command in a pipeline, but the whole of a transaction', async () => {
   const commands = [['INCR', 'nulls'], ['HSET', 'u', 'x', null], [null], ['INCR', 'nulls']];
   const refused = failure(400, /^ERR .* null/);

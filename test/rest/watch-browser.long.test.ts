@@ -100,7 +100,7 @@ it('EventSource ends with exactly the state of the prefix, through killed, froze
     expect([plain.statusCode === 200, events.statusCode, await text(events)]).toEqual([
       false,
       200,
-      expect.stringMatching(/^retry: 1000\n\n: .*(CLUSTERDOWN|TRYAGAIN|UNKNOWN)/),
+      expect.stringMatching(/^retry: 1000\n: .*(CLUSTERDOWN|TRYAGAIN|UNKNOWN)/),
     ]);
     await Promise.all(cluster.nodes.slice(1).map((node) => node.start()));
   });

@@ -19,17 +19,16 @@ interface Event {
 
 const get = (headers: Record<string, string> = {}) => ({ method: 'GET', headers });
 
-/** The events so far. An id without data has no `type`. */
+/** The events so far. Those named `progress` have only their id. */
 function eventsOf(response: IncomingMessage) {
-  const stream = { events: [] as Event[], rest: '', comments: '', hasEnded: false };
+  const stream = { events: [] as Event[], rest: '', hasEnded: false };
   onTestFinished(() => void response.destroy());
   response.setEncoding('utf8').on('data', (text: string) => {
     const blocks = (stream.rest + text).split('\n\n');
     stream.rest = blocks.pop()!;
     for (const block of blocks) {
       const [id, data] = [/^id: (.*)/m, /^data: (.*)/m].map((pattern) => pattern.exec(block)?.[1]);
-      if (id === undefined && data === undefined) stream.comments += block;
-      else stream.events.push({ ...(id !== undefined && { id }), ...JSON.parse(data ?? '{}') });
+      stream.events.push({ ...(id && { id }), ...(!/^event: progress$/m.test(block) && JSON.parse(data!)) });
     }
   });
   response.on('error', () => {}).on('close', () => (stream.hasEnded = true));
@@ -41,7 +40,9 @@ const watch = async (url: string, headers?: Record<string, string>) =>
   eventsOf(await open(url, undefined, get(headers)));
 const isReady = ({ type }: Event): boolean => type === 'ready';
 const brief = (events: readonly Event[]): string[] =>
-  events.flatMap(({ id, type, key, value }) => (type ? [type, key, value, id && '#'].filter(Boolean).join(' ') : []));
+  events.flatMap(({ id, type, key, value }) =>
+    type ? [type, key, value, type !== 'reset' && id && '#'].filter(Boolean).join(' ') : [],
+  );
 
 async function started() {
   const node = await smallNode();
@@ -64,7 +65,6 @@ it('sends the keys and then their changes, with an id for each transaction, and 
   expect(await stream.reaches(({ type }) => type === 'modify')).toMatchObject({ valueType: 'hash' });
   const changes = ['set p/a 1', 'delete p/é #', 'expire p/a #', 'modify p/hash #'];
   expect(brief(stream.events)).toEqual(['reset', 'set p/é line\none', 'ready #', ...changes]);
-  expect(stream.events[0]!.id).toBe('');
   const resumed = await watch(`${url}/watch/p%2F`, { 'last-event-id': ready.id! });
   await resumed.reaches(({ type }) => type === 'modify');
   expect(brief(resumed.events)).toEqual(changes);
@@ -73,11 +73,20 @@ it('sends the keys and then their changes, with an id for each transaction, and 
   expect(brief(resumed.events).slice(changes.length)).toEqual(['reset', 'ready #']);
 });
 
-it('begins again after an id of another cluster, or one whose changes are gone', async () => {
-  const { url, db } = await started();
-  await db.set('p/a', '1');
-  for (let n = 0; n < 40; n++) await db.set('noise', 'x'.repeat(1_000_000));
-  for (const id of ['1', '999999999999']) {
+it('begins again after an id of another cluster, of 0.13 or of a reset, or one whose changes are gone', async () => {
+  const [{ url, db }, other] = await Promise.all([started(), started()]);
+  const idsOf = async (origin: string) => {
+    const stream = await watch(`${origin}/watch/p/`);
+    await stream.reaches(isReady);
+    return stream.events.flatMap(({ id }) => id ?? []);
+  };
+  const [, foreignId] = await idsOf(other.url);
+  const [resetId, ownId] = await idsOf(url);
+  // A node of 0.13 refuses any other form.
+  expect([resetId, ownId].join()).toMatch(/^\d{16},\d{16}$/);
+  for (let n = 0; n < 10; n++) await db.set('p/a', '1');
+  for (const id of [foreignId!, resetId!, '1', 'null', `${Number(ownId) + 1_000}`, ownId!]) {
+    if (id === ownId) for (let n = 0; n < 40; n++) await db.set('noise', 'x'.repeat(1_000_000));
     const stream = await watch(`${url}/watch/p/`, { 'last-event-id': id });
     await stream.reaches(isReady);
     expect(brief(stream.events)).toEqual(['reset', 'set p/a 1', 'ready #']);
@@ -121,7 +130,8 @@ it('has a consistent state at ready and at each id, while transactions change a 
       expect(event.revision).toBeGreaterThan(state.get(event.key!)?.revision ?? 0);
       state.set(event.key!, event);
     }
-    if (event.id) expect([state.size, new Set(spread.map((key) => state.get(key)!.revision)).size]).toEqual([24, 1]);
+    if (event.id && event.type !== 'reset')
+      expect([state.size, new Set(spread.map((key) => state.get(key)!.revision)).size]).toEqual([24, 1]);
   }
   const listed = stream.events.slice(0, stream.events.findIndex(isReady));
   expect(listed.filter(({ key }) => key === keys[0]).length).toBeGreaterThan(1);
@@ -147,7 +157,7 @@ it('shows a user only its prefixes, and ends when its token or permission is rev
     await until('both have ended', hangMs, () => busy.hasEnded && idle.hasEnded);
     // The poll would end by itself after 15 s.
     expect(performance.now() - revokedAt).toBeLessThan(10_000);
-    expect([JSON.stringify(busy.events).includes(rule), idle.comments]).toEqual([
+    expect([JSON.stringify(busy.events).includes(rule), idle.rest]).toEqual([
       false,
       expect.stringMatching(/WRONGPASS|NOPERM/),
     ]);
@@ -184,13 +194,10 @@ it('holds one page in the memory ledger for each stalled reader, serves others, 
   await Promise.all(sockets.map((socket) => once(socket.resume(), 'close')));
 });
 
-it('answers HEAD at once, and refuses a query, a wrong id and other methods', async () => {
+it('answers HEAD at once, and refuses a query and other methods', async () => {
   const { url } = await started();
   const head = await open(`${url}/watch/p/`, undefined, { method: 'HEAD' });
-  expect([head.statusCode, head.headers['content-type']]).toEqual([200, 'text/event-stream']);
+  expect([head.statusCode, head.headers['content-type']]).toEqual([200, 'text/event-stream; charset=utf-8']);
   expect(await call(`${url}/watch/p?after=1`, undefined, get())).toEqual(failure(400, /takes no query/));
-  expect(await call(`${url}/watch/p`, undefined, get({ 'last-event-id': '1-0' }))).toEqual(
-    failure(400, /Last-Event-ID/),
-  );
   expect(await call(`${url}/watch/p`)).toEqual(failure(400, /use GET \/watch/));
 });
