@@ -26,6 +26,9 @@ export function pemText(content: string | Uint8Array): string {
   try {
     text = keyText(content);
   } catch (error) {
+    // OpenSSL skips the comments between blocks, in any encoding.
+    const latin1 = Buffer.from(content).toString('latin1');
+    if (/^-----BEGIN [\s -~]+?^-----END /m.test(latin1)) return pemText(latin1);
     // The tag of an ASN.1 sequence.
     if (content[0] !== 0x30) throw error;
     throw new BadText('it is DER or PKCS #12; convert it with openssl x509 or pkey -inform der, or pkcs12 -nodes');

@@ -40,7 +40,7 @@ it.each([
   ['cert', 'indented', Buffer.from(cert.replace(/^(?=.)/gm, '    '))],
   ['cert', 'indented', Buffer.from(cert + cert.replace(/^(?=.)/gm, '\t'))],
   ['cert', 'follows -----END', Buffer.from(cert.trim() + cert)],
-  ['cert', 'not UTF-8', Buffer.from(`# Zo\xeb\n${cert}`, 'latin1')],
+  ['cert', 'not UTF-8', Buffer.from('Zo\xeb\n', 'latin1')],
   ['key', 'without a byte-order mark', unmarkedForms['UTF-16LE']!(key)],
   ['cert', 'empty', Buffer.of()],
   ['cert', 'line breaks', Buffer.from(cert.replaceAll('\n', ' '))],
@@ -48,6 +48,12 @@ it.each([
   const paths = { cert: join(folder, 'cert'), key: join(folder, 'key'), [part]: saved('other', content) };
   expect(() => readCertAndKey(paths)).toThrow(new RegExp(`other does not hold .* in PEM format: it.*${form}`));
   expect(() => contextOf({ [part === 'cert' ? 'ca' : 'key']: content })).toThrow(form);
+});
+
+it('reads a PEM file with a comment in Latin-1', () => {
+  const content = Buffer.from(`# Zo\xeb\n${cert}`, 'latin1');
+  for (const text of [pemTexts({ ca: content }).ca, readCaCertificates(saved('latin', content))])
+    expect(text).toContain(cert.trim());
 });
 
 it('the error names a CA file that is cut short, or has other text', () => {

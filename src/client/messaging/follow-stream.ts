@@ -11,13 +11,12 @@ import { hasCode } from '../core/errors.js';
 import { checkOptions, checkString } from '../db/arguments.js';
 import type { Scope } from '../db/codecs.js';
 import { decodeEntry, type StreamEntry } from '../db/collections.js';
-import { isId } from './stream-ids.js';
 import { currentRevision } from './waiting.js';
 
 /** `signal` ends the iteration with `cancelled`. `timeoutMs` limits only the wait for a cluster never reached. */
 export interface FollowOptions extends CallOptions {
-  /** Begins after the entry with this id. Default: with the first entry. */
-  readonly after?: string | undefined;
+  /** Begins after the entry with this id. Without one, or with an empty `Last-Event-ID`, with the first entry. */
+  readonly after?: string | null | undefined;
 }
 
 const maxPageEntries = 256;
@@ -29,9 +28,8 @@ export function followStream<T, In>(
 ): AsyncIterableIterator<StreamEntry<T>> {
   const key = prefix + checkString('key', name);
   checkOptions('follow', options, 'after');
-  let { after = '0-0' } = options;
-  if (!isId(checkString('after', after)))
-    throw new TypeError("after must be the id of an entry, such as '1700000000000-0'");
+  let after = checkString('after', options.after ?? '') || '0';
+  if (!/^\d+(-\d+)?$/.test(after)) throw new TypeError("after must be the id of an entry, such as '1700000000000-0'");
   let count = maxPageEntries;
 
   async function* newEntries(wait: Wait): AsyncGenerator<StreamEntry<T>> {

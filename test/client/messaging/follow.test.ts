@@ -63,9 +63,16 @@ it('reads entries that do not fit one reply together, and ends at one that fits 
     expect([numbers(reader), reader.end.error]).toMatchObject([upTo(12), { code: 'too-large' }]);
   }));
 
+it('begins with the first entry for a missing Last-Event-ID, or for the id 0', () =>
+  onOneNode(async ({ db }) => {
+    await db.xadd('s', { n: '1' });
+    for (const after of [null, '', '0'])
+      expect((await db.follow('s', { after }).next()).value.fields).toEqual({ n: '1' });
+  }));
+
 it('names a wrong id, a key of another type, and a missing permission', () =>
   onOneNode(async ({ db }, cluster) => {
-    for (const after of ['$', '', 5]) expect(() => db.follow('s', { after } as never)).toThrow(/^after must be/);
+    for (const after of ['$', 5]) expect(() => db.follow('s', { after } as never)).toThrow(/^after must be/);
     await db.set('text', '1');
     await expect(db.follow('text').next()).rejects.toMatchObject({ code: 'wrong-type' });
     const denied = await asUser(cluster, db, '-xrange');
