@@ -181,9 +181,9 @@ export type Edit =
   | { readonly action: 'delete' }
   /** Adds an element to a hash, set or sorted set, unless it exists. */
   | { readonly action: 'add'; readonly name: Bytes; readonly value: Bytes }
-  /** Changes an element that exists. `old` is its value as it was read, which identifies it in a changed list. */
-  | { readonly action: 'put'; readonly name: Bytes; readonly value: Bytes; readonly old?: Bytes }
-  | { readonly action: 'remove'; readonly name: Bytes; readonly old?: Bytes };
+  /** Changes an element that exists. */
+  | { readonly action: 'put'; readonly name: Bytes; readonly value: Bytes }
+  | { readonly action: 'remove'; readonly name: Bytes };
 
 /** What an edit requires: an unchanged key (revision 0 is an absent one), or only that it exists with this type. */
 export type Expectation = { readonly revision: number } | { readonly type: KeyType };
@@ -416,12 +416,15 @@ export interface Clients {
 // ── The console ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** What the user has entered at once. Only a socket's first input starts a console with the other fields. */
-export interface ConsoleInput {
-  readonly text: string;
+/** What a new console takes over from that of the tab's last socket. */
+export interface ConsoleStart {
   readonly database: number;
   /** Whether the console of the last socket may have had a transaction, whose remaining commands must not run. */
   readonly mayHaveTransaction?: boolean;
+  readonly hadLogin?: boolean;
 }
+
+export type ConsoleInput = ConsoleStart & { readonly text: string };
 
 /** A command and its outcome. Events with the same id add fields. */
 export interface ConsoleEntry {
@@ -442,6 +445,8 @@ export interface ConsoleState {
   readonly database: number;
   /** Whether the next input answers the question to bypass a table. */
   readonly isAsking: boolean;
+  /** Whether the user has left the page's own user with AUTH. */
+  readonly hasLogin?: boolean;
   /** The number of inputs that have arrived, and whether a command of theirs has no reply yet. */
   readonly inputs: number;
   readonly isBusy: boolean;

@@ -1,7 +1,7 @@
 /** One open page: its socket for events, its feed of changes and its console. All end with the socket. */
 import { randomUUID } from 'node:crypto';
 import type { WebSocket } from 'ws';
-import type { Bytes, ConsoleEvent, ConsoleInput, ServerEvent } from './api.js';
+import type { Bytes, ConsoleEvent, ConsoleInput, ConsoleStart, ServerEvent } from './api.js';
 import { Feed } from './feed.js';
 import type { Link } from './link.js';
 import * as check from './requests.js';
@@ -16,7 +16,6 @@ interface Console {
 
 /** Starts the CLI's shell for a tab. */
 export type OpenConsole = (start: ConsoleStart, emit: (event: ConsoleEvent) => void) => Console;
-type ConsoleStart = Pick<ConsoleInput, 'database' | 'mayHaveTransaction'>;
 
 export class Tab {
   readonly id = randomUUID();
@@ -58,7 +57,8 @@ function parseInput(json: string): ConsoleInput | undefined {
     const fields = check.fields(JSON.parse(json), 'the input');
     if (typeof fields.text !== 'string') return undefined;
     const mayHaveTransaction = fields.mayHaveTransaction === true;
-    return { text: fields.text.toWellFormed(), database: check.database(fields), mayHaveTransaction };
+    const hadLogin = fields.hadLogin === true;
+    return { text: fields.text.toWellFormed(), database: check.database(fields), mayHaveTransaction, hadLogin };
   } catch {
     return undefined;
   }

@@ -1,7 +1,7 @@
 /** The console is the CLI's shell, and the page stays current in many tabs and for a limited user. */
 import type { WebSocketRoute } from 'playwright-core';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { runProgram, until } from '../support/cluster.js';
+import { freePort, Program, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import {
   at,
   button,
@@ -77,6 +77,8 @@ describe('the console', () => {
   it('shows no password, and recalls none', async () => {
     await openConsole();
     for (const line of ['HELLO 3 AUTH ada secret-word', 'AUHT ada secret-word']) await run(line, 'ERR');
+    await run('distributed user add ada --keys a/ --password secret-word', 'ERR');
+    await shows(region('Console'), 'belongs in a shell');
     await page.keyboard.press('ArrowUp');
     expect(`${await textOf(region('Console'))} ${await field('Command').inputValue()}`).not.toContain('secret-word');
   });
@@ -139,6 +141,44 @@ describe('the console', () => {
     await shows(bar(), 'was interrupted');
     await run('COMMIT', 'being idle');
   });
+});
+
+it('over TLS, the console stays with a restricted user of AUTH when its node or its page loses the connection', async () => {
+  const cwd = temporaryDirectory();
+  onTestFinished(() => removeDirectory(cwd));
+  for (const words of [['ca'], ['node', '1', '127.0.0.1']]) await runProgram(['cert', ...words], { cwd });
+  const port = await freePort();
+  const ca = ['--tls-ca', 'certs/ca.pem'];
+  const node = new Program(
+    ['--port', `${port}`, ...ca, '--tls-cert', 'certs/node-1.pem', '--tls-key', 'certs/node-1.key'],
+    { cwd },
+  );
+  onTestFinished(async () => void (await node.finish(0)));
+  const target = ['--at', `127.0.0.1:${port}`, ...ca];
+  const admin = async (input: string) => (await runProgram(['cli', ...target], { cwd, input })).stdout;
+  const setPassword = (password: string) =>
+    admin(`ACL SETUSER clerk reset on >${password} ~own/* +@read +@write +@connection\n`);
+  await until('the user exists', 60_000, async () => (await setPassword('first')) === 'OK\n');
+  const secure = await Served.start(['ui', ...target], { cwd });
+  onTestFinished(async () => void (await secure.stop()));
+  const tap = await tapSocket();
+  await openConsole(secure.url);
+  await run('AUTH clerk first', 'OK');
+  expect(await admin('CLIENT KILL USER clerk\n')).toContain('1');
+  await run('SET other 1', 'ERR denied');
+  await run('SET own/a 1', 'OK');
+  await setPassword('second');
+  await admin('CLIENT KILL USER clerk\n');
+  await run('SET other 1', 'ERR');
+  await run('AUTH clerk second', 'OK');
+  const reconnected = page.waitForResponse('**/api/watch');
+  await tap.cut();
+  await reconnected;
+  await run('AUTH clerk wrong', 'ERR');
+  await run('SET other 1', 'your AUTH ended');
+  expect(await admin('GET other\n')).toBe('(nil)\n');
+  await run('QUIT', 'OK');
+  await run('SET other 1', 'OK');
 });
 
 it('stays current and saves with eight tabs', async () => {

@@ -5,7 +5,7 @@
  * Invariant: every command gets one reply, in order, so the oldest entry without one is the running command's.
  */
 import { isErrorReply } from '../../client/error-reply.js';
-import type { ConsoleEntry, ConsoleEvent, ConsoleInput } from '../../ui/api.js';
+import type { ConsoleEntry, ConsoleEvent, ConsoleInput, ConsoleStart } from '../../ui/api.js';
 import { adviceFor } from '../shell/advice.js';
 import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
 import { mayHoldPassword } from '../shell/passwords.js';
@@ -19,6 +19,9 @@ const maxWaiting = 1_000;
 const unclosedReply = 'ERR syntax a quote or bracket is not closed, so nothing was sent; close it, or quote the word';
 const stoppedReply = 'ERR cancelled the command was not sent, because of the one before it';
 const tooManyReply = `ERR too-large over ${maxWaiting} commands would wait, so none was sent; pipe them to the CLI`;
+const lostLoginReply =
+  "ERR denied your AUTH ended with the page's connection; send it again, or QUIT to continue as the page's user";
+const needsNoLogin = /^(AUTH|QUIT|ROLLBACK)$/;
 
 type TypedCommand = Command & { readonly typed: string };
 
@@ -46,19 +49,23 @@ export class Console {
   #entries = 0;
   #replies = 0;
   #wasInTransaction = false;
+  /** Whether the tab's last console had a typed login, so that nothing may run as the page's user before QUIT. */
+  #hasLostLogin: boolean;
   /** Interrupts the running command, or ends an idle transaction. */
   #timer: NodeJS.Timeout | undefined;
 
-  /** With `mayHaveTransaction`, the tab's last console has ended in a state that the page does not know to be idle. */
-  constructor(options: ClusterClientOptions, mayHaveTransaction: boolean, emit: (event: ConsoleEvent) => void) {
+  constructor(options: ClusterClientOptions, start: ConsoleStart, emit: (event: ConsoleEvent) => void) {
     this.#options = options;
     this.#emit = emit;
-    this.#client = this.#connect(options.database);
+    this.#hasLostLogin = start.hadLogin === true;
+    this.#client = this.#connect(start.database);
     this.#runner = new Runner({
       client: () => this.#client,
-      takeOver: () => {
+      takeOver: (line) => {
         this.#limitCommand();
-        return false;
+        const isRefused = this.#hasLostLogin && !this.#client.authLine && !needsNoLogin.test(nameOf(`${line}`));
+        if (isRefused) queueMicrotask(() => this.#client.refuse(lostLoginReply, line));
+        return isRefused;
       },
       warn: (advice) => {
         clearTimeout(this.#timer);
@@ -69,7 +76,7 @@ export class Console {
         this.#show();
       },
     });
-    if (mayHaveTransaction) this.#client.abandonTransaction('the connection of the page was lost');
+    if (start.mayHaveTransaction) this.#client.abandonTransaction('the connection of the page was lost');
   }
 
   #connect(database: number | undefined): ClusterClient {
@@ -79,6 +86,7 @@ export class Console {
       {
         reply: (line) => this.#onReply(line.toString()),
         quit: () => {
+          this.#hasLostLogin = false;
           this.#client = this.#connect(this.#client.database);
           this.#cancelQueue();
           this.#show();
@@ -151,6 +159,7 @@ export class Console {
       transaction,
       database,
       isAsking,
+      hasLogin: this.#hasLostLogin || this.#client.authLine !== undefined,
       inputs: this.#inputs,
       isBusy: this.#replies < this.#entries,
     } as const;

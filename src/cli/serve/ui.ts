@@ -22,8 +22,7 @@ export async function servePage(client: ClusterClientOptions, port: number, node
     addresses: client.addresses,
     port,
     nodes,
-    openConsole: ({ database, mayHaveTransaction = false }, emit) =>
-      new Console({ ...client, database }, mayHaveTransaction, emit),
+    openConsole: (start, emit) => new Console(client, start, emit),
   });
   announce(`web page at ${server.url}${client.database ? `?db=${client.database}` : ''}`);
   return server;

@@ -64,12 +64,14 @@ import { Link } from '../../client/core/link.js';
 import { Members, type MembersOptions } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { type ErrorReply, isErrorReply, parseError } from '../../client/error-reply.js';
+import type { Login } from '../../client/login.js';
 import { replyTimeoutFor, watchReplyTimeout } from '../../client/reply-timeout.js';
 import { leavesOutcomeUnknown } from '../../client/sequences.js';
 import { messages } from '../../protocol/commands.js';
 import { reasonOf, visible } from '../../terminal/report.js';
 import { helpRefusal } from './help.js';
 import { multiNote, resolveAlias } from './multi.js';
+import { loginIn } from './passwords.js';
 import { Sequencer } from './sequencer.js';
 import { commitRefusal, intendedKindOf } from './transaction.js';
 import { nameOf } from './typed.js';
@@ -168,7 +170,7 @@ export class ClusterClient {
   transactionIdleMs = Number.POSITIVE_INFINITY;
   /** The first line of the open transaction that got an error. */
   #failedLine: Buffer | undefined;
-  /** The last AUTH that the node has accepted on the present connection. */
+  /** The last AUTH that the node has accepted. Each new connection repeats it. */
   authLine: Buffer | undefined;
   #hasExplainedMulti = false;
   #abortReply: string | undefined;
@@ -190,13 +192,19 @@ export class ClusterClient {
     this.#options = options;
     this.#handlers = handlers;
     const { addresses, database = 0 } = options;
-    this.#membersOptions = { platform: realPlatform(Connection.open), addresses, database };
+    this.#membersOptions = { platform: realPlatform(Connection.open), addresses, database, login: () => this.#login };
     this.#members = new Members(this.#membersOptions);
     this.#link = new Link(this.#members, {
       connected: (found) => this.#connected(found),
       reply: (line) => this.#onReply(line),
       lost: (address, reason) => this.#onConnectionLost(address, reason),
     });
+  }
+
+  /** A waiting AUTH comes first, because the password of the last one may have been revoked. */
+  get #login(): Login | undefined {
+    const next = this.#items[this.#head]?.line;
+    return loginIn(this.authLine && next && nameOf(next.toString()) === 'AUTH' ? next : this.authLine);
   }
 
   /** Connects to the first node that answers. Rejects with an Error that gives the reason for each node. */
@@ -622,7 +630,6 @@ export class ClusterClient {
   #connected({ wire, stale, leaderless, requestTimeoutMs, transactionIdleMs }: FoundNode): void {
     this.transactionIdleMs = transactionIdleMs;
     this.#link.resetBackoff();
-    this.authLine = undefined;
     this.#sequencer.connected(stale && this.#hasReplied);
     if (this.#paused) wire.pause?.();
     // Compare the connection, because a timeout check may still run after the client has switched nodes.

@@ -1,5 +1,6 @@
 /** Recognizes lines that may contain a password, which the CLI neither saves nor repeats. */
 
+import type { Login } from '../../client/login.js';
 import { takingPasswords } from '../../protocol/command-sets/shell.js';
 import { lineCommands } from '../../protocol/line-commands.js';
 import { editDistance } from './spelling.js';
@@ -21,4 +22,11 @@ export function mayHoldPassword(line: string): boolean {
   // HELLO takes its password after the version, even if AUTH is missing.
   if (words[0] === 'HELLO' && words.length > 2) return true;
   return words.some((word) => passwordMark.test(word) || editDistance(word.slice(0, 6), 'AUTH') <= 1);
+}
+
+/** Extracts the user and password from an AUTH line. */
+export function loginIn(line: Buffer | undefined): Login | undefined {
+  const [first, second] = ((line && argsOf(line)) ?? []).slice(1).map(String);
+  if (first === undefined) return undefined;
+  return second === undefined ? { user: 'default', password: first } : { user: first, password: second };
 }

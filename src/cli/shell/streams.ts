@@ -16,6 +16,7 @@ import { Failure } from '../../protocol/resp-client.js';
 import { CliError } from '../../terminal/report.js';
 import { quoted, textOf } from '../display/words.js';
 import type { ClusterClient } from './cluster-client.js';
+import { loginIn } from './passwords.js';
 import { argsOf } from './typed.js';
 
 export interface StreamCommand {
@@ -77,13 +78,6 @@ function refusalOf({ name, args }: StreamCommand, client: ClusterClient): string
   if (!args.every((one) => isUtf8(one))) return `ERR syntax in the CLI a ${arg} must be UTF-8; use a Redis client`;
   if (client.lacksCommit) return `ERR in-transaction ${name} cannot be part of a transaction; COMMIT or ROLLBACK first`;
   return undefined;
-}
-
-/** Extracts the user and password from an AUTH line that the node has accepted. */
-function loginIn(line: Buffer | undefined): Login | undefined {
-  const [first, second] = ((line && argsOf(line)) ?? []).slice(1).map(String);
-  if (first === undefined) return undefined;
-  return second === undefined ? { user: 'default', password: first } : { user: first, password: second };
 }
 
 const listOf = (...items: readonly (string | number)[]): string =>

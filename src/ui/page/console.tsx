@@ -53,8 +53,8 @@ function useConsole(remember: (line: string) => void) {
     });
   }, []);
   const send = (text: string): boolean => {
-    const { transaction, database } = view.state;
-    const isSent = sendInput({ text, database, mayHaveTransaction: transaction !== 'none' });
+    const { transaction, database, hasLogin } = view.state;
+    const isSent = sendInput({ text, database, mayHaveTransaction: transaction !== 'none', hadLogin: hasLogin });
     if (isSent) view.sent++;
     render({});
     return isSent;
