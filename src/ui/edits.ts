@@ -7,7 +7,7 @@
  * so the edit has its own connection.
  *
  * An override checks no revision, so it succeeds on a busy key. Its commands name their element, and do nothing if
- * that element is gone.
+ * that element is gone. An element of a list has no lasting name, so its edit cannot override.
  */
 import { randomUUID } from 'node:crypto';
 import { on } from 'node:events';
@@ -43,11 +43,9 @@ export async function applyEdit(link: Link, key: Bytes, expected: Expectation, e
     return;
   }
   if (revision === 0 || edit.action === 'set') throw conflict();
-  const commands = !('name' in edit)
-    ? [['EXISTS', key], effectOf(key, edit)]
-    : type === 'list' && revision === undefined
-      ? await commandsByValue(link, key, edit)
-      : commandsByName(type, key, edit);
+  if (type === 'list' && 'name' in edit && revision === undefined)
+    throw new UiError('invalid', "An edit of a list's element needs 'revision'.");
+  const commands = 'name' in edit ? commandsByName(type, key, edit) : [['EXISTS', key], effectOf(key, edit)];
   if (await runAtomically(link, key, revision, commands)) return;
   if (edit.action === 'add') throw refusal(`This ${type === 'hash' ? 'field' : 'member'} exists already`);
   throw gone('name' in edit ? 'element' : 'key');
@@ -65,7 +63,7 @@ function effectOf(key: Bytes, edit: Edit): Args {
 
 type ElementEdit = Extract<Edit, { name: Bytes }>;
 
-/** The first command replies with nil, 0 or an empty list if the edit does not apply. The others then do nothing. */
+/** The first command replies with nil or 0 if the edit does not apply. The others then do nothing. */
 function commandsByName(type: Exclude<KeyType, 'string'>, key: Bytes, edit: ElementEdit): Args[] {
   const { name } = edit;
   if (edit.action === 'remove') {
@@ -93,16 +91,6 @@ function commandsByName(type: Exclude<KeyType, 'string'>, key: Bytes, edit: Elem
   throw new UiError('invalid', `The page cannot ${edit.action} an element of a ${type}. Use the Console.`);
 }
 
-/** Like `commandsByName`, for a list that has changed, where the index may now be that of another element. */
-async function commandsByValue(link: Link, key: Bytes, edit: ElementEdit): Promise<Args[]> {
-  if (edit.action === 'add' || edit.old === undefined)
-    throw new UiError('invalid', "An edit of a list needs 'revision', or the element's value in 'old'.");
-  if ((await link.read<number[]>('LPOS', key, edit.old, 'COUNT', 2)).length > 1)
-    throw refusal('Several elements have this value now, so cancel and choose the element again');
-  const insertion = edit.action === 'put' ? [['LINSERT', key, 'AFTER', edit.old, edit.value]] : [];
-  return [['LPOS', key, edit.old, 'COUNT', 1], ...insertion, ['LREM', key, 1, edit.old]];
-}
-
 /** Resolves with whether the first command has found what it needs. */
 async function runAtomically(link: Link, key: Bytes, revision: number | undefined, commands: readonly Args[]) {
   const resp = openResp(link.address);
@@ -122,7 +110,7 @@ async function runAtomically(link: Link, key: Bytes, revision: number | undefine
     expectSuccess(replies.flat());
     const results = replies.at(-1);
     if (!Array.isArray(results)) throw conflict();
-    return Array.isArray(results[0]) ? results[0].length > 0 : results[0] !== null && results[0] !== 0;
+    return results[0] !== null && results[0] !== 0;
   } finally {
     resp.close();
   }

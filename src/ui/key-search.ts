@@ -18,11 +18,18 @@ export type SearchPage<Cursor> = (
   link: Link,
   search: { readonly prefix: Bytes; readonly found: ReadonlySet<Bytes> },
   cursor: Cursor | undefined,
-) => Promise<{ readonly found: readonly Bytes[]; readonly work: number; readonly next: Cursor | undefined }>;
+) => Promise<{
+  readonly found: readonly Bytes[];
+  /** Keys that are counted apart, so that they neither displace those in `found` nor end the pass. */
+  readonly extras?: readonly Bytes[];
+  readonly work: number;
+  readonly next: Cursor | undefined;
+}>;
 
 class KeySearch<Cursor> {
   readonly prefix: Bytes;
   readonly found = new Set<Bytes>();
+  readonly extras = new Set<Bytes>();
   isComplete = false;
   /** The permission error, while the user may not list the prefix. */
   denial: unknown;
@@ -47,6 +54,7 @@ class KeySearch<Cursor> {
       if (!hasReplyCode(error, 'denied')) throw error;
       this.denial = error;
       this.found.clear();
+      this.extras.clear();
       this.#endPass(deniedPauseMs);
     } finally {
       this.#pendingWalk = undefined;
@@ -55,8 +63,9 @@ class KeySearch<Cursor> {
 
   async #walk(link: Link): Promise<void> {
     for (const maxWork = this.#work + workPerCall; this.#work < maxWork; ) {
-      const { found, work, next } = await this.#searchPage(link, this, this.#cursor);
+      const { found, extras = [], work, next } = await this.#searchPage(link, this, this.#cursor);
       for (const key of found) if (this.found.size < maxFound) this.found.add(key);
+      for (const key of extras) if (this.extras.size < maxFound) this.extras.add(key);
       this.#work += work;
       this.#cursor = next;
       if (next === undefined || this.found.size === maxFound) return this.#endPass(this.#work * pauseMsPerWork);

@@ -78,8 +78,8 @@ export function edit(request: Fields): Edit {
       return { action };
     case 'add':
     case 'put':
-      return { action, name: bytes(from, 'name'), value: bytes(from, 'value'), old: optionalBytes(from, 'old') };
+      return { action, name: bytes(from, 'name'), value: bytes(from, 'value') };
     case 'remove':
-      return { action, name: bytes(from, 'name'), old: optionalBytes(from, 'old') };
+      return { action, name: bytes(from, 'name') };
   }
 }

@@ -2,7 +2,7 @@
 import { firstRoundedNumber } from '../base/json-numbers.js';
 import { Connection } from '../client/connection.js';
 import { Engine } from '../client/core/engine.js';
-import { DistributedError, replyOf } from '../client/core/errors.js';
+import { DistributedError, hasCode, replyOf } from '../client/core/errors.js';
 import { realPlatform } from '../client/core/real-platform.js';
 import type { Target } from '../client/db/keys.js';
 import type { Access } from '../client/tables/access.js';
@@ -25,6 +25,8 @@ const maxNames = 500;
 const pageRecords = 50;
 const maxColumns = 100;
 const maxCellLength = 200;
+const orphanedClaim =
+  'An index still reserves a unique value of this record for one that no longer has it. Click Verify, and then Repair.';
 
 type Reply<Name extends keyof Requests> = Promise<Requests[Name]['reply']>;
 
@@ -105,6 +107,7 @@ export class Tables {
         await inTransaction(engine, table, operation, {});
         return { id };
       } catch (error) {
+        if (hasCode(error, 'bad-value')) throw new UiError('refused', orphanedClaim);
         if (!isTableError(error, 'duplicate')) throw error;
         return { id, duplicate: { id: error.cause.id, fields: table.shapes.get(error.cause.index)?.fields ?? ['id'] } };
       }

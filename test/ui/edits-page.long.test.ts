@@ -74,26 +74,31 @@ async function createTable(name: string, length = 3, prefix = '') {
 }
 
 describe('an override', () => {
-  it('changes and removes the chosen element of a list that has shifted', async () => {
-    await openKey('shifted', 'RPUSH shifted A B C D E');
-    await inRow('1 B', 'Edit').click();
+  it('is not offered for an element of a list, which is chosen again', async () => {
+    const middle = Array.from({ length: 69 }, (_, n) => (n === 59 ? 'job' : `${n}`));
+    const list = () => json('LRANGE jobs 0 -1');
+    await openKey('jobs', `RPUSH jobs job ${middle.join(' ')}`);
+    await inRow('0 job', 'Edit').click();
     await field('Element').fill('mine');
-    await send('LPOP shifted');
-    await override('Save');
+    await send('LSET jobs 0 theirs');
+    await button('Save').click();
+    await shows(alerts(), 'has changed');
+    expect([await button('Save anyway').count(), await list()]).toEqual([0, ['theirs', ...middle]]);
+    await inRow('0 theirs', 'Edit').click();
+    await shows(region('Key'), 'Index 0, theirs');
+    await button('Save').click();
     await formCloses();
-    expect(await json('LRANGE shifted 0 -1')).toEqual(['mine', 'C', 'D', 'E']);
-    await shows(region('Key'), /0\s+mine/);
-    await inRow('1 C', 'Remove').click();
-    await shows(region('Key'), 'Remove index 1, C?');
-    await send('LPOP shifted');
-    await override('Remove');
-    await formCloses();
-    expect(await json('LRANGE shifted 0 -1')).toEqual(['D', 'E']);
+    expect(await list()).toEqual(['mine', ...middle]);
+    await inRow('0 mine', 'Remove').click();
+    await send('LPOP jobs');
+    await button('Remove').first().click();
+    await shows(alerts(), 'Choose the element again');
+    expect([await button('Remove anyway').count(), await list()]).toEqual([0, middle]);
+    const override = served.post('write', { key: 'jobs', type: 'list', edit: { action: 'remove', name: '0' } });
+    await expect(override).rejects.toMatchObject({ code: 'invalid' });
   });
 
   it.each([
-    ['RPUSH lost1 A B C', '1 B', 'LREM lost1 1 B', 'LRANGE lost1 0 -1', 'no longer exists'],
-    ['RPUSH lost2 A B C', '1 B', 'LPUSH lost2 B', 'LRANGE lost2 0 -1', 'Several elements'],
     ['HSET lost3 a 1 b 2', 'b 2', 'HDEL lost3 b', 'HGETALL lost3', 'no longer exists'],
     ['ZADD lost4 1 a 2 b', 'b 2', 'ZREM lost4 b', 'ZRANGE lost4 0 -1', 'no longer exists'],
   ])('writes nothing after %s, if %s meets %s', async (fill, row, change, read, reason) => {
@@ -225,6 +230,23 @@ describe('a form', () => {
     expect(await reply(read)).toMatch(/^"?1"?$/);
   });
 
+  it("saves at Enter in a score's field", async () => {
+    await openKey('scores', 'ZADD scores 1 a');
+    await inRow('a 1', 'Edit').click();
+    await field('Score').fill('25');
+    await page.keyboard.press('Enter');
+    await eventually(() => reply('ZSCORE scores a')).toMatch(/^"?25"?$/);
+  });
+
+  it('points to Verify if a unique value is reserved for a record that is gone', async () => {
+    await createTable('orphans');
+    await db.delete('orphans#r/u1');
+    await button('Add').click();
+    await field('JSON').fill('{"id":"new","email":"1@example.com"}');
+    await button('Save').click();
+    await shows(alerts(), 'Click Verify, and then Repair');
+  });
+
   it('shows the TTL, and removes it only on request', async () => {
     await openKey('lasting', 'SET lasting a PX 259190000');
     await shows(region('Key'), /TTL\s+3 d/);
@@ -335,6 +357,15 @@ describe('the page shows what is true', () => {
     }
     await button('u2').click();
     await shows(region('Record'), '2@example.com');
+  });
+
+  it('after the request for live changes has failed once', async () => {
+    await page.route('**/api/watch', (route) => route.abort(), { times: 1 });
+    const listed = page.waitForResponse('**/api/keys');
+    await page.goto(`${served.url}#keys?prefix=resumed/`);
+    await listed;
+    await db.set('resumed/a', '1');
+    await button('resumed/a').waitFor();
   });
 
   it('for a database that does not exist', async () => {

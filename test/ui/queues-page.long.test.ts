@@ -28,6 +28,16 @@ describe('Queues', () => {
     await shows(region('Queues'), 'No queue was found');
   });
 
+  it('shows streams without a worker beside 25 that have one', async () => {
+    const numbers = Array.from({ length: 25 }, (_, n) => n);
+    await send(...numbers.map((n) => `XGROUP CREATE many/busy${n} g 0 MKSTREAM`));
+    await page.goto(`${served.url}#queues?prefix=many/`);
+    await shows(region('Queues'), 'many/busy24');
+    await send(...numbers.map((n) => `XADD many/idle${n} * a 1`));
+    await eventually(() => region('Queues').getByText('no group yet').count()).toBe(25);
+    await send(...numbers.map((n) => `DEL many/busy${n} many/idle${n}`));
+  });
+
   it('shows the dead letters of a worker until they are put back', async () => {
     await send('XADD other * sourceId mine', `XADD old ${aged(2).timestamp} a 1 sourceId 1-1`);
     for (let n = 0; n < 9; n++) await db.json.xadd('mail/jobs', { n });

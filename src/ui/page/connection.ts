@@ -13,7 +13,7 @@ import type {
   ServerEvent,
 } from '../api.js';
 
-const retryMs = 1000;
+export const retryMs = 1000;
 const deniedRetryMs = 600_000;
 /** Throttles queries, because on a busy prefix every event triggers a refresh. */
 const minQueryIntervalMs = 400;

@@ -1,13 +1,13 @@
 /**
  * The forms that write. A write carries the revision that its form began with, so it never replaces a value that the
  * user has not seen. After a conflict the draft stays, the key's present state is shown, and only a separate
- * button overrides the conflict.
+ * button overrides the conflict. In a list, an index may then name another element, so the user chooses again.
  */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { Bytes, Edit, Element, KeyType, Value } from '../api.js';
 import { useLeaveQuestion, type View } from './address.js';
-import { type Failure, request, useAction } from './connection.js';
+import { Failure, failureOf, request, useAction } from './connection.js';
 import { fromInput, invisibleInBlock, quoted, toInput, unquoted } from './format.js';
 import { Block, Notice, Text, verbatim } from './parts.js';
 
@@ -16,6 +16,8 @@ export interface Draft {
   /** The element to change or remove; absent for a new one. */
   readonly element?: Element;
   readonly seen: Value;
+  /** What was typed for an element of a list, before a conflict. */
+  readonly typed?: Bytes;
 }
 
 /** Column headings for an element's name and value, by key type. */
@@ -148,11 +150,11 @@ function editOf({ kind, element }: Draft, fields: Fields): Edit {
   if (kind === 'ttl') return { action: 'expire', ttlMs: ttlOf(fields) };
   if (kind === 'persist') return { action: 'expire', ttlMs: null };
   if (!element) return { action: 'add', name: fromInput(fields.name ?? ''), value: textOf(fields) };
-  const target = { name: element.name, old: element.value };
-  return kind === 'remove' ? { action: 'remove', ...target } : { action: 'put', ...target, value: textOf(fields) };
+  const { name } = element;
+  return kind === 'remove' ? { action: 'remove', name } : { action: 'put', name, value: textOf(fields) };
 }
 
-function DraftFields({ draft: { kind, element, seen } }: { readonly draft: Draft }) {
+function DraftFields({ draft: { kind, element, seen, typed } }: { readonly draft: Draft }) {
   const [nameHeading, valueHeading] = columns[seen.type];
   if (kind === 'text') return <TextField label="Value" bytes={seen.text ?? ''} rows={8} />;
   if (kind === 'ttl') return <SecondsField ttlMs={seen.ttlMs} />;
@@ -176,8 +178,14 @@ function DraftFields({ draft: { kind, element, seen } }: { readonly draft: Draft
           <input {...verbatim} name="name" />
         </label>
       )}
-      {kind === 'element' && valueHeading && (
-        <TextField label={valueHeading} bytes={element?.value ?? ''} rows={seen.type === 'zset' ? 1 : 3} />
+      {kind === 'element' && seen.type === 'zset' && (
+        <label>
+          <span>{valueHeading}</span>
+          <input {...verbatim} name="text" defaultValue={element?.value} />
+        </label>
+      )}
+      {kind === 'element' && seen.type !== 'zset' && valueHeading && (
+        <TextField label={valueHeading} bytes={typed ?? element?.value ?? ''} rows={3} />
       )}
     </>
   );
@@ -189,6 +197,8 @@ interface EditorProps {
   /** The key as the page shows it now; null if it is gone. */
   readonly value: Value | null | undefined;
   readonly refresh: () => void;
+  /** Called if the element of a list must be chosen again. */
+  readonly onListChanged: (typed: Bytes | undefined) => void;
   readonly onDone: () => void;
   readonly onCancel: () => void;
 }
@@ -202,14 +212,21 @@ const verbs = {
   delete: 'Delete',
 } as const;
 
-export function Editor({ name, draft, value, refresh, onDone, onCancel }: EditorProps) {
+export function Editor({ name, draft, value, refresh, onListChanged, onDone, onCancel }: EditorProps) {
   const { kind, element, seen } = draft;
-  // In a list that has changed, only its value identifies an element.
-  const hasTwin = seen.type === 'list' && seen.elements?.some((one) => one !== element && one.value === element?.value);
+  const isInList = seen.type === 'list' && element !== undefined;
   const write = async (fields: Fields, isOverride: boolean) => {
     const expected = isOverride ? { type: seen.type } : { revision: seen.revision };
-    await request('write', { key: name, ...expected, edit: editOf(draft, fields) }).finally(refresh);
-    return name;
+    const edit = editOf(draft, fields);
+    try {
+      await request('write', { key: name, ...expected, edit }).finally(refresh);
+      return name;
+    } catch (error) {
+      const { code, message } = failureOf(error);
+      if (!isInList || code !== 'conflict') throw error;
+      onListChanged(edit.action === 'put' ? edit.value : undefined);
+      throw new Failure({ code, error: `${message} Choose the element again, in the list below.` });
+    }
   };
   const explain = (failure?: Failure) => (
     <>
@@ -226,7 +243,7 @@ export function Editor({ name, draft, value, refresh, onDone, onCancel }: Editor
       )}
     </>
   );
-  const canOverride = value?.type === seen.type && !hasTwin;
+  const canOverride = value?.type === seen.type && !isInList;
   return (
     <WriteForm view="Keys" verb={verbs[kind]} {...{ write, canOverride, explain, onDone, onCancel }}>
       <DraftFields draft={draft} />

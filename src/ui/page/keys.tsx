@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Bytes, Change, KeyType, ListedKey } from '../api.js';
 import { mayLeave, type Place, useScoped, type ViewProps } from './address.js';
 import { cachedValue } from './cached.js';
-import { type ChangeListeners, type Changes, failureOf, request, useQuery } from './connection.js';
+import { type ChangeListeners, type Changes, failureOf, request, retryMs, useQuery } from './connection.js';
 import { NewKey } from './editor.js';
 import { fromInput, size, toInput } from './format.js';
 import { Empty, Loading, Notice, Pager, PrefixInput, Shortened, Text, Ttl, verbatim } from './parts.js';
@@ -31,6 +31,7 @@ function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange:
   const [recent, setRecent] = useState<readonly Change[]>([]);
   const [problem, setProblem] = useState<string>();
   const [isStarted, setStarted] = useState(false);
+  const [failures, setFailures] = useState(0);
   // Serialize `watch` requests, because the server uses whichever prefix arrives last.
   const queue = useRef<Promise<unknown>>(Promise.resolve());
   useEffect(() => {
@@ -47,7 +48,10 @@ function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange:
         // Reload the keys, which may have changed before the watch began.
         onChange();
       })
-      .catch((error) => isCurrent && setProblem(failureOf(error).message));
+      .catch((error) => {
+        if (isCurrent) setProblem(failureOf(error).message);
+        setTimeout(() => isCurrent && setFailures(failures + 1), retryMs);
+      });
     const listener = (event: Changes): void => {
       if (event.prefix !== prefix) return;
       setProblem(event.problem);
@@ -59,7 +63,7 @@ function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange:
       isCurrent = false;
       listeners.delete(listener);
     };
-  }, [tab, prefix, isShown]);
+  }, [tab, prefix, isShown, failures]);
   return { recent, problem, isLive: isStarted && problem === undefined };
 }
 

@@ -30,11 +30,15 @@ interface Props {
 export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrite, onClose }: Props) {
   const [cursors, setCursors] = useState<readonly string[]>([]);
   const [draft, setDraft] = useState<Draft>();
+  /** Set for a draft whose element of a list must be chosen again. */
+  const [stale, setStale] = useState<{ draft: Draft; typed: Bytes | undefined }>();
+  const drafts = useRef(0);
   const title = useRef<HTMLHeadingElement>(null);
   const options = { isActive: isShown, intervalMs: isWatched ? undefined : 2000 };
   const { reply, time, failure, refresh } = useQuery('value', { key: name, cursor: cursors.at(-1) }, options);
   const { value, owner } = reply ?? {};
-  const canEdit = !draft && !owner?.isCertain;
+  const mustChoose = draft !== undefined && stale?.draft === draft;
+  const canEdit = (!draft || mustChoose) && !owner?.isCertain;
   const cached = useMemo(
     () =>
       value?.text ? cachedValue({ text: value.text, isCut: !!value.isCut, ttlMs: value.ttlMs }, isInCache) : undefined,
@@ -53,7 +57,8 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
   const begin: Begin = (kind, element) => {
     if (!value) return;
     const ttlMs = value.ttlMs && Math.max(1, time + value.ttlMs - Date.now());
-    setDraft({ kind, element, seen: { ...value, ttlMs } });
+    drafts.current++;
+    setDraft({ kind, element, seen: { ...value, ttlMs }, typed: mustChoose ? stale.typed : undefined });
   };
   const onKeyDown = ({ key }: KeyboardEvent) =>
     key === 'Escape' && (draft ? mayLeave('Keys') && setDraft(undefined) : onClose());
@@ -88,8 +93,16 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
           {cached && <Figure label="Cache format">{cached.format}</Figure>}
         </dl>
       )}
-      {draft && <Editor {...{ name, draft, value, refresh }} onDone={finish} onCancel={() => setDraft(undefined)} />}
-      {value && canEdit && <Actions value={value} begin={begin} />}
+      {draft && (
+        <Editor
+          key={drafts.current}
+          {...{ name, draft, value, refresh }}
+          onListChanged={(typed) => setStale({ draft, typed })}
+          onDone={finish}
+          onCancel={() => setDraft(undefined)}
+        />
+      )}
+      {value && canEdit && !draft && <Actions value={value} begin={begin} />}
       {value === null && !draft && <Empty title="This key does not exist">It was deleted, or its TTL ended.</Empty>}
       {value?.text !== undefined && draft?.kind !== 'text' && (
         <div class="value">
@@ -97,7 +110,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
         </div>
       )}
       {value?.elements && <Elements value={value} time={time} begin={canEdit ? begin : undefined} />}
-      {!draft && (
+      {(!draft || mustChoose) && (
         <Pager
           cursors={cursors}
           next={value?.next}

@@ -131,3 +131,14 @@ it('each write with a fence takes effect only while its lock is held', () =>
     await expect(inTransaction).rejects.toThrow('use transaction(fn, { fence })');
     expect(await dump(db)).toEqual(before);
   }));
+
+it('a unique value that only a leftover entry reserves is reported as damage, and repair frees it', () =>
+  onOneNode(async ({ db }) => {
+    const users = db.table(Users);
+    await users.insert(userOf(1));
+    await db.delete('app/users#r/u1');
+    const insert = () => users.insert({ ...userOf(1), id: 'new' });
+    await expect(insert()).rejects.toMatchObject({ code: 'bad-value', message: expect.stringContaining('repair') });
+    await users.verify({ repair: true });
+    await insert();
+  }));
