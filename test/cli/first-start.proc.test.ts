@@ -82,9 +82,15 @@ it('the variables of Kubernetes, of clients and of other programs do not stop a 
   );
 });
 
-it("a script's own variables do not stop a node that has those settings", async () => {
+it("a script's own variables do not stop a node that has those settings, or could not use their values", async () => {
   const { port, start } = await place();
-  const env = { DISTRIBUTED_PID: '7', DISTRIBUTED_PORT1: port, DISTRIBUTED_DATA: 'vol' };
+  const env = {
+    DISTRIBUTED_PID: '7',
+    DISTRIBUTED_PORT1: port,
+    DISTRIBUTED_DATA: 'vol',
+    DISTRIBUTED_HOSTS: 'a,b',
+    DISTRIBUTED_READY: '1',
+  };
   expect(await start(env, ['--port', port, '--data-dir=vol'])).toBe('ready');
 });
 

@@ -42,6 +42,7 @@ describe('a line of a script', () => {
   it.each([
     ["SET a 'x y'\r", 'SET a "x y"'],
     ["RPUSH q 'a # b' 'it'\\''s' O'Brien", 'RPUSH q "a # b" "it\'s" O\'Brien'],
+    ['exit\r', 'QUIT'],
     ['SET a {"b": 1}', 'SET a "{\\"b\\": 1}"'],
     ["SET a 'caf\xe9 \xff'", 'SET a "caf\xe9 \xff"'],
     ["SET a 'caf\xc3\xa9 \xc3\xa0'", 'SET a "caf\xc3\xa9 \xc3\xa0"'],

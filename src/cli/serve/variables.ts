@@ -2,6 +2,7 @@
  * Finds mistakes in the environment of a node. An empty variable often comes from an incomplete template, and a
  * misspelled one has no effect. Either could make the node start a new cluster in place of its own.
  */
+import type { Option } from 'commander';
 import { emptySettingsWarning } from '../../base/empty-settings.js';
 import { optionTable } from '../../config/option-table.js';
 import type { NodeOptions } from '../../config/options.js';
@@ -33,11 +34,19 @@ const remedyWithDataIn = (directory: string, hasData: boolean): string | undefin
 
 /** Throws if a setting has no value because its variable is misspelled, or if that of the data directory is empty. */
 export function checkNames(dataDir: string, hasData: boolean, ephemeral = false): void {
-  const known = [...flagsOf(optionTable).flatMap(({ envVar }) => envVar ?? []), variableOf('ports')];
+  const flags = flagsOf(optionTable);
+  const known = [...flags.flatMap(({ envVar }) => envVar ?? []), variableOf('ports')];
   for (const name of Object.keys(process.env).filter((one) => process.env[one] && !isServiceLink(one))) {
     // Windows ignores the case of names.
     const meant = meantBy(process.platform === 'win32' ? name.toUpperCase() : name, known);
     if (!meant || process.env[meant] || hasFlag(meant)) continue;
+    if (
+      !takes(
+        flags.find(({ envVar }) => envVar === meant),
+        process.env[name]!,
+      )
+    )
+      continue;
     const remedy = meant === variableOf('data-dir') ? remedyWithDataIn(dataDir, hasData) : undefined;
     throw new CliError(`the variable ${name} is unknown; ${remedy ?? `rename it to ${meant}, or unset it`}`, 2);
   }
@@ -51,6 +60,15 @@ export function checkVariables({ id, dataDir, peers, join, ephemeral }: Options)
   if (ephemeral || hasData) return;
   for (const flag of ['id', ...(peers || join ? [] : ['peers', 'join', ...(id === 1 ? [] : ['first-node'])])])
     refuseEmpty(flag);
+}
+
+function takes(flag: Option | undefined, value: string): boolean {
+  try {
+    flag?.parseArg?.(value, undefined);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** The node's variable that `name` narrowly misses. Other names may belong to clients or to other programs. */

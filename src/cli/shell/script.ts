@@ -108,6 +108,7 @@ function lineEnd(text: string, start: number): number {
 function converted(line: Buffer): ScriptCommand & { readonly warning?: string | undefined } {
   if (hasInnerCr(line) && splitAtCrs(line).filter(({ length }) => length > 0).length > 1)
     return { line, refusal: 'ERR syntax a CR without LF does not end a line here; save the script with LF or CR LF' };
+  if (line.length < 64 && /^\s*exit\s*$/i.test(`${line}`)) return { line: Buffer.from('QUIT') };
   // Latin-1 decodes much faster than UTF-8, and keeps bytes that are no text.
   if (!wordsOf(line.toString('latin1')).some(isSuspicious)) return { line };
   const encoding = isUtf8(line) ? 'utf8' : 'latin1';

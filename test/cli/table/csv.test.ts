@@ -195,6 +195,7 @@ it.each<[string, RegExp]>([
   ['{"id":"1","a":None}', /at the field "a": .*true or null/],
   ['{"id":"1",\u00a0"a":1}', /no-break space/],
   ['{"id":"1", // a "secret\n"a":1}', /line 1: .*no comments/],
+  ['```json\n[{"id":"1"}]\n```', /line 1: a JSON object should begin here/],
   ['// secret\n[{"id":"1"}]', /line 1: JSON has no comments/],
   ['{"id":"1"}\n{"id":"2"\n{"id":"3"}', /line 2: .*a } or a comma is missing/],
   ['{"id":"1","a":"secret"', /has no end/],
