@@ -320,7 +320,7 @@ export class Front {
     if (!argumentsFit(command, args)) return this.replyConstant(connection, usageError(command));
     if (command.name === 'SEQ') return this.dispatchSequenced(connection, command);
     if (command.kernelOnly) return this.replyConstant(connection, texts.arg('kernelOnly', command.name));
-    if (command.name === 'BEGIN') this.noteBegin(connection);
+    if (command.name === 'BEGIN' && connection.transaction?.expired) this.noteBegin(connection);
     const { transaction } = connection;
     if (transaction !== undefined) return this.dispatchInTransaction(connection, transaction, command);
     if (connection.isBeginRefused && !allowedWhenRefused.has(command.name))
