@@ -225,6 +225,25 @@ it('a lone node without a free byte wakes from sleep without an entry, and keeps
   expect(Math.abs((await excessMs()) - 150)).toBeLessThanOrEqual(150);
 });
 
+it('the wrong clocks of two members, at two reboots, do not add up to a majority', async () => {
+  const cluster = await started();
+  const excessMs = await timedKey(cluster);
+  for (const { host } of cluster.nodes.slice(0, 2)) {
+    await stopFor(cluster, 1_000, cluster.nodes, () => host.jump(dayMs));
+    await settle(cluster);
+  }
+  expect(await excessMs()).toBeGreaterThanOrEqual(0);
+});
+
+it('a write that waits for the leader takes effect after the outage has been counted', async () => {
+  const cluster = await started();
+  const clients = cluster.nodes.map((node) => cluster.client(node));
+  for (const [at, client] of clients.entries()) await client.ask(`SET k${at} old EX 300`);
+  await outages.suspension(cluster, hourMs);
+  const replies = await Promise.all(clients.map((client, at) => client.ask(`SET k${at} new NX EX 300`)));
+  expect([...replies, await clients[0]!.ask('MGET k0 k1 k2')]).toEqual(['OK', 'OK', 'OK', '["new","new","new"]']);
+});
+
 it('an outage counts once, however many leaders follow', async () => {
   const cluster = await started();
   const excessMs = await timedKey(cluster);

@@ -76,7 +76,6 @@ export const clockFaults = Object.entries(stories).map(([name, story]) =>
     const key = `clock/${world.now}`;
     const sentAt = world.now;
     const check = async (): Promise<void> => {
-      await db.set(`${key}/probe`, 'v');
       const lostMs = ttlMs - (await db.command<number>('PTTL', key));
       if (lostMs > world.now - sentAt + 1)
         throw new Violation('expiry', `a key has lost ${lostMs} ms of its TTL within ${world.now - sentAt} ms`);

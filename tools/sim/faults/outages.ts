@@ -39,14 +39,15 @@ export const episode = (
   },
 });
 
-/** Kills the next leader while its first entries are on their way. */
-async function killNextLeader(stage: Stage, random: SeededRandom): Promise<void> {
-  const isElected = (node: SimNode) => node.lines.length > 0 && node.lines.at(-1)!.includes('leader of term');
+/** Kills the next leader as soon as its first entry has arrived. A promise would be noticed too late. */
+function killNextLeader(stage: Stage, random: SeededRandom): void {
+  const hasLogged = (text: string) => stage.nodes.find(({ lines }) => lines.some((line) => line.includes(text)));
+  const look = (): void => {
+    if (hasLogged('follows node')) stop(stage, random, [hasLogged('leader of term')!])();
+    else stage.world.schedule(0.2, undefined, 'look for a leader', look);
+  };
   for (const node of stage.nodes) node.lines.length = 0;
-  while (!stage.nodes.some(isElected)) await sleep(stage, 0.5);
-  const leader = stage.nodes.find(isElected)!;
-  await sleep(stage, random.between(0, 2));
-  stop(stage, random, [leader])();
+  look();
 }
 
 function stop(stage: Stage, random: SeededRandom, nodes: readonly SimNode[]): Heal {
@@ -62,7 +63,7 @@ const outages: Record<string, Outage> = {
     const start = stop(stage, random, stage.nodes);
     return () => {
       start();
-      void killNextLeader(stage, random);
+      killNextLeader(stage, random);
     };
   },
   'all stopped, one clock behind and one member late': (stage) => {
