@@ -28,7 +28,7 @@ interface Options {
 /** The parts of a `Redis` that are used here. They are the same in versions 5 and 6. */
 interface Client {
   readonly options: Options;
-  readonly connector: { failoverDetector?: { cleanup(): void } | null };
+  readonly connector: { failoverDetector?: { readonly isDisconnected: boolean; cleanup(): void } | null };
   readonly status: string;
   /** Sent, and not answered. */
   readonly commandQueue: Queue;
@@ -85,8 +85,10 @@ function setUp(client: Client): void {
     if (status === 'close') {
       if (!resendsAll) takeUnanswered();
       // The detector of the closed connection would abort the lookup of the next one. Version 6 removes it by itself.
-      client.connector.failoverDetector?.cleanup();
-      client.connector.failoverDetector = null;
+      // A second cleanup would leave timers that delay the end of the process.
+      const { connector } = client;
+      if (connector.failoverDetector?.isDisconnected === false) connector.failoverDetector.cleanup();
+      connector.failoverDetector = null;
     }
     setStatus.call(client, status, detail);
     if (status === 'reconnecting') for (const { command } of lost.splice(0)) command.reject(aborted());
