@@ -21,12 +21,15 @@ export class LeaseExtension {
   readonly term: number;
   readonly outageMs: number;
   isDone = false;
+  readonly #inheritedMs: number;
   #database = 0;
   #from = ownerPrefix;
   /** Owner keys before `#from` that wait for their turn, the next one last. */
   #owners: string[] = [];
 
-  constructor(term: number, outageMs: number) {
+  /** An earlier leader has extended some leases for an outage of `inheritedMs`. */
+  constructor(term: number, outageMs: number, inheritedMs: number) {
+    this.#inheritedMs = inheritedMs;
     this.term = term;
     this.outageMs = outageMs;
   }
@@ -40,7 +43,9 @@ export class LeaseExtension {
     const key = isLockKey(owner) ? leasedKeyOf(keyspace, owner) : undefined;
     const { deadline = 0 } = keyspace.get(owner) ?? {};
     const { logTime } = keyspace;
-    const extended = logTime + this.outageMs + Math.min(Math.max(deadline - logTime, minTtlMs), maxTtlMs);
+    const isExtended = deadline >= logTime + this.#inheritedMs + minTtlMs;
+    const leftMs = deadline - logTime - (isExtended ? this.#inheritedMs : 0);
+    const extended = logTime + this.outageMs + Math.min(Math.max(leftMs, minTtlMs), maxTtlMs);
     if (key !== undefined && deadline !== 0 && deadline < extended)
       for (const each of [key, owner]) keyspace.expire(each, extended);
     return keyspace.finish();

@@ -42,6 +42,11 @@ const outages = {
   'stop of a majority': (cluster: SimCluster, ms: number) => stopFor(cluster, ms, cluster.nodes.slice(-2)),
   suspension: freezeFor('suspend'),
   pause: freezeFor('pause'),
+  'stall of the disks': async (cluster: SimCluster, ms: number) => {
+    for (const { disk } of cluster.nodes) disk.hold();
+    await cluster.sleep(ms);
+    for (const { disk } of cluster.nodes) disk.letGo();
+  },
 };
 const cases = [1, 3].flatMap((size) => Object.entries(outages).map(([name, outage]) => ({ size, name, outage })));
 
@@ -104,7 +109,22 @@ it('keeps the leases, and counts the outage, if leaders die while they extend th
     await stopFor(cluster, 0, [leader]);
   }
   expect([await play(read), await cluster.ask(cluster.node(1), 'COUNT lease/')]).toEqual([undefined, '(integer) 6000']);
+  await cluster.sleep(30_000);
+  expect(await cluster.ask(cluster.node(1), 'COUNT lease/')).toBe('(integer) 0');
   cluster.assertHealthy();
+});
+
+it('a write that waits for hanging disks gets its whole TTL', async () => {
+  const { cluster, db, play, lease } = await started(3, { requestTimeoutMs: 30_000 });
+  await play(Promise.all([lease('service', 3_000), db.set('plain', 'v')]));
+  const stall = outages['stall of the disks'](cluster, 12_000);
+  void db.set('first', 'v');
+  await cluster.sleep(10_000);
+  expect(await cluster.ask(cluster.node(1), 'GET plain')).toBe('"v"');
+  expect(await cluster.ask(cluster.node(1), 'SET code 1 EX 5')).toBe('OK');
+  await stall;
+  expect(await cluster.ask(cluster.node(1), 'TTL code')).toBe('(integer) 5');
+  expect(await play(db.get('service'))).toBe('v');
 });
 
 it('keeps the leases of a full store', async () => {

@@ -1,5 +1,6 @@
 /** ACQUIRE, LEASE, RENEW, RELEASE and LOCKINFO as a Redis client sees them, in simulated time. */
 import { describe, expect, it, vi } from 'vitest';
+import { Ranking } from '../../src/commands/coordination/ranking.js';
 import type { NodeOptions } from '../../src/config/options.js';
 import { sha1 } from '../../src/env/sha1.js';
 import { ownerKey, stampedValue, unsortedKey } from '../../src/protocol/lock-keys.js';
@@ -545,6 +546,21 @@ it('a large semaphore follows every kind of change, also within a round and thro
     ask = connect(random.pick(cluster.nodes));
   }
   expect(longest).toBeGreaterThan(35);
+});
+
+it('a large semaphore whose holders all expire is read again, not changed place by place', async () => {
+  const { cluster, connect, leader } = await scene();
+  const acquire = (n: number) => `ACQUIRE s ${idOf(n)} 20000 PERMITS 3000`;
+  await connect(leader)(...Array.from({ length: 3_001 }, (_, n) => acquire(n)));
+  await cluster.sleep(1_100);
+  const changes = vi.spyOn(Ranking.prototype, 'set');
+  for (const { host } of cluster.nodes) host.suspend();
+  await cluster.sleep(30_000);
+  for (const { host } of cluster.nodes) host.resume();
+  await cluster.sleep(3_000);
+  expect(await connect()(acquire(3_001))).toEqual([expect.any(Array)]);
+  expect(changes.mock.calls.length).toBeLessThan(100);
+  changes.mockRestore();
 });
 
 it('a release that the cluster never commits frees no permit of a large semaphore', async () => {

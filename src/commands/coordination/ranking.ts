@@ -35,6 +35,7 @@ export class Ranking {
   /** Adds, replaces or removes the place at a key. */
   set(key: string, rank: Rank | undefined): void {
     const old = this.#byKey.get(key);
+    if (old?.token === rank?.token && old?.permits === rank?.permits) return;
     if (old) {
       const peers = this.#byPermits.get(old.permits)!;
       for (const ranks of [this.ranks, peers]) ranks.splice(positionIn(ranks, old), 1);

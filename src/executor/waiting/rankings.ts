@@ -24,7 +24,7 @@ interface Dependencies {
 interface Kept {
   readonly database: number;
   readonly name: string;
-  readonly ranking: Ranking;
+  ranking: Ranking;
   /** Keys to read from the applied state. */
   readonly changed: Set<string>;
   /** Keys to read from the present caller's buffer, and those that were read from it. */
@@ -34,11 +34,15 @@ interface Kept {
 }
 
 const maxIdleMs = 60_000;
+/** Each change shifts the places behind it. For more changes than this, it is quicker to read the queue again. */
+const maxSingleChanges = 2_000;
 
 export class KeptRankings implements Rankings<Keyspace> {
   readonly #executor: Dependencies;
   /** By the stored name of the lock. */
   readonly #kept = new Map<string, Kept>();
+  /** Those with keys of the present caller. */
+  readonly #written = new Set<Kept>();
   #ring: RingReader | undefined;
   #caller: Keyspace | undefined;
   /** How many of the caller's written keys are known. */
@@ -97,11 +101,12 @@ export class KeptRankings implements Rankings<Keyspace> {
   #turnTo(caller: Keyspace | undefined): void {
     this.#caller = caller;
     this.#writtenCount = 0;
-    for (const { changed, buffered, tentative } of this.#kept.values()) {
+    for (const { changed, buffered, tentative } of this.#written) {
       for (const key of tentative) changed.add(key);
       tentative.clear();
       buffered.clear();
     }
+    this.#written.clear();
     const omitted = this.#ring?.read(~(1 << ChangeType.touch), (type, key) => {
       if (type === ChangeType.flush) this.#kept.clear();
       else this.#note(key, 'changed');
@@ -114,13 +119,17 @@ export class KeptRankings implements Rankings<Keyspace> {
     const end = storedKey.indexOf('\0', hasDatabaseMark(storedKey) ? DATABASE_PREFIX_BYTES : 0);
     const kept = this.#kept.get(storedKey.slice(0, end));
     const key = kept && storedKey.slice(end - kept.name.length);
-    if (key && lockNameOf(key) !== undefined) kept[list].add(key);
+    if (!key || lockNameOf(key) === undefined) return;
+    kept[list].add(key);
+    if (list === 'buffered') this.#written.add(kept);
   }
 
-  #readChanged({ database, name, ranking, changed }: Kept): void {
+  #readChanged(kept: Kept): void {
+    const { database, name, ranking, changed } = kept;
     if (changed.size === 0) return;
     this.#withAppliedQueue(database, name, (queue) => {
-      for (const key of changed) ranking.set(key, queue.rankAt(key));
+      if (changed.size > maxSingleChanges) kept.ranking = queue.read()!;
+      else for (const key of changed) ranking.set(key, queue.rankAt(key));
     });
     changed.clear();
   }

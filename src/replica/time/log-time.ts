@@ -29,7 +29,7 @@ const maxLeadMs = 2 ** 32 - 1;
 /** The times of an entry, in ms (src/log/record.ts). */
 export type Stamp = Pick<Header, 'logTime' | 'wall' | 'wallLead'>;
 
-const pendingIn = ({ wallLead }: Stamp): number => (wallLead > maxPauseMs ? wallLead : 0);
+const pendingIn = ({ wallLead }: Stamp): number => (wallLead > wallJitterMs ? wallLead : 0);
 
 /** The times that an entry would have if its pending outage had been counted. */
 export function countedTimeOf(header: Stamp & Pick<Header, 'term'>): EntryTime {
@@ -49,6 +49,8 @@ export class LogTime {
   #offset = 0;
   #now = 0;
   #pendingMs = 0;
+  /** The part of the pending outage for which an earlier leader has begun to extend leases. */
+  inheritedMs = 0;
   /** The log time pauses when it reaches this value. */
   #holdLogTime = Number.POSITIVE_INFINITY;
   /** Log time of the last entry. */
@@ -88,10 +90,19 @@ export class LogTime {
     return this.#pendingMs;
   }
 
+  /** Makes the time since the last entry a pending outage, unless a long request holds log time. */
+  postpone(term: number): boolean {
+    const now = this.now(term);
+    if (this.isHeld) return false;
+    this.#pendingMs += now - this.#lastStamp;
+    this.#now = this.#lastStamp;
+    return true;
+  }
+
   countOutage(): void {
     this.#now += this.#pendingMs;
     this.#offset = this.#now - this.#clock.monotonic();
-    this.#pendingMs = 0;
+    this.#pendingMs = this.inheritedMs = 0;
   }
 
   get isHeld(): boolean {
@@ -197,7 +208,8 @@ export class LogTime {
     this.#lastStamp = last.logTime;
     this.#wallOffset = last.wall - last.logTime;
     this.#now = this.servedUntil;
-    this.#pendingMs = Math.max(pendingIn(last), this.#measureOutage());
+    this.inheritedMs = pendingIn(last);
+    this.#pendingMs = Math.max(this.inheritedMs, this.#measureOutage());
     this.#offset = this.#now - this.#clock.monotonic();
     this.#term = term;
     this.#holdLogTime = Number.POSITIVE_INFINITY;
