@@ -5,18 +5,19 @@
  *
  * ```
  * F_COMMAND_STATS +    0  u32  the command that is being parsed
- *              8  f64  512 commands: 0 for input that names none, a code of the line protocol, or RESP_BASE + an index
- *           4104  f64  256 messages
+ *              8  f64  1,280 commands: 0 for input that names none, a code of the line protocol, or RESP_BASE + an index
+ *          10248  f64  256 messages
  * F_LAST          u16  for each slot, the last command of its connection
  * ```
  */
 import { F_LAST, F_COMMAND_STATS, OWN } from '../layout';
 
-export const COMMAND_COUNTS: usize = F_COMMAND_STATS + 8;
-export const ERROR_COUNTS: usize = COMMAND_COUNTS + 512 * 8;
-
 /** The host identifies a RESP command by this number plus its index in the table. */
 export const RESP_BASE: u32 = 256;
+export const MAX_RESP_COMMANDS: u32 = 1024;
+
+export const COMMAND_COUNTS: usize = F_COMMAND_STATS + 8;
+export const ERROR_COUNTS: usize = COMMAND_COUNTS + (RESP_BASE + MAX_RESP_COMMANDS) * 8;
 
 /** Placeholder ID for a command too large for the front. Only the host sees its name and counts it. */
 export const LARGE_COMMAND: u32 = 255;

@@ -4,12 +4,13 @@
  *
  * A name has only letters and underscores, and at most 24 of them. Setting bit 5 of each byte of an argument turns
  * exactly the upper-case letters into lower case, and no other byte into a letter. It also changes underscores, so a
- * failed lookup is retried with the underscores restored. A hash table of 1,024 bytes at F_REDIS_NAMES maps names to
- * commands: each byte is an index into the table plus 1, or 0. At most a quarter is in use, so searches are short.
+ * failed lookup is retried with the underscores restored. A hash table of 4,096 u16 at F_REDIS_NAMES maps names to
+ * commands: each is an index into the table plus 1, or 0. At most a quarter is in use, so searches are short.
  *
  * The eighth byte may also be a hyphen, as in RESTORE-ASKING. Setting bit 5 would turn a CR into a hyphen, so a CR is
  * rejected first.
  */
+import { MAX_RESP_COMMANDS } from '../command-stats';
 import { FAIL_TEXTS } from '../front';
 import { argCount } from '../input/arg-list';
 import { F_REDIS_NAMES, OWN, TEXT_BASE } from '../../layout';
@@ -19,9 +20,8 @@ import { RedisCommand } from './command';
 import { blob } from '../text';
 
 const COMMAND_BYTES = <u32>offsetof<RedisCommand>();
-const MASK: u32 = 1023;
-/** A command's index must fit in a byte, and in the counters of command-stats.ts. */
-const MAX_COMMANDS: u32 = 255;
+const BUCKET_BITS: u32 = 12;
+const MASK: u32 = (1 << BUCKET_BITS) - 1;
 const LOWER: u64 = 0x2020202020202020;
 
 function commandTable(): usize {
@@ -67,7 +67,7 @@ export function shortName(w: Arg): u64 {
 // @ts-ignore: decorator
 @inline
 function homeBucket(low: u64, high: u64): u32 {
-  return <u32>(((low ^ (high * 0xff51afd7ed558ccd)) * 0x9e3779b97f4a7c15) >> 54);
+  return <u32>(((low ^ (high * 0xff51afd7ed558ccd)) * 0x9e3779b97f4a7c15) >> (64 - BUCKET_BITS));
 }
 
 /** Looks up a command by name, ignoring case. */
@@ -96,7 +96,7 @@ function fixUnderscores(word: u64, text: usize): u64 {
 function find(low: u64, high: u64, tail: u64): RedisCommand | null {
   let slot = homeBucket(low, high);
   while (true) {
-    const entry: u32 = load<u8>(OWN + F_REDIS_NAMES + slot);
+    const entry: u32 = load<u16>(OWN + F_REDIS_NAMES + (slot << 1));
     if (entry == 0) return null;
     const command = commandAtIndex(entry - 1);
     if (command.low == low && command.high == high && command.tail == tail) return command;
@@ -107,12 +107,12 @@ function find(low: u64, high: u64, tail: u64): RedisCommand | null {
 /** Builds the hash table of command names. The kernel's own commands are inserted first, for the shortest probes. */
 export function redisNamesInit(): void {
   const count = load<u32>(commandTable());
-  check(count <= MAX_COMMANDS, FAIL_TEXTS);
-  memory.fill(OWN + F_REDIS_NAMES, 0, MASK + 1);
+  check(count <= MAX_RESP_COMMANDS, FAIL_TEXTS);
+  memory.fill(OWN + F_REDIS_NAMES, 0, (MASK + 1) << 1);
   for (let i: u32 = 0; i < count; i++) {
     const command = commandAtIndex(i);
     let slot = homeBucket(command.low, command.high);
-    while (load<u8>(OWN + F_REDIS_NAMES + slot) != 0) slot = (slot + 1) & MASK;
-    store<u8>(OWN + F_REDIS_NAMES + slot, i + 1);
+    while (load<u16>(OWN + F_REDIS_NAMES + (slot << 1)) != 0) slot = (slot + 1) & MASK;
+    store<u16>(OWN + F_REDIS_NAMES + (slot << 1), i + 1);
   }
 }
