@@ -5,7 +5,7 @@
  *
  * ```
  * F_COMMAND_STATS +    0  u32  the command that is being parsed
- *              8  f64  1,280 commands: 0 for input that names none, a code of the line protocol, or RESP_BASE + an index
+ *              8  f64  1,280 commands: 0 for an unknown one, a code of the line protocol, or RESP_BASE + an index
  *          10248  f64  256 messages
  * F_LAST          u16  for each slot, the last command of its connection
  * ```
