@@ -3,14 +3,17 @@ import { DistributedError } from './errors.js';
 import type { Answer } from './reply.js';
 
 /** A decoder checks only the outer shape, so its cost does not grow with the reply. It throws the code `protocol`. */
-function decoder<T extends Answer>(command: string, hasShape: (answer: Answer) => boolean): (answer: Answer) => T {
+export function decoder<T extends Answer>(
+  command: string,
+  hasShape: (answer: Answer) => boolean,
+): (answer: Answer) => T {
   return (answer) => {
     if (!hasShape(answer)) throw new DistributedError('protocol', `the node has sent a malformed reply to ${command}`);
     return answer as T;
   };
 }
 
-function hasRevisionAnd(list: string, answer: Answer): boolean {
+export function hasRevisionAnd(list: string, answer: Answer): boolean {
   const fields: Record<string, unknown> = Object(answer);
   return typeof fields.revision === 'number' && Array.isArray(fields[list]);
 }

@@ -1,0 +1,215 @@
+/** `db.history`: the earlier states of the keys under declared prefixes. */
+import { isDate } from 'node:util/types';
+import type { CallOptions } from '../core/core.js';
+import { DistributedError } from '../core/errors.js';
+import { argumentError, checkInteger, checkOptions, checkString } from '../db/arguments.js';
+import type { Scope } from '../db/codecs.js';
+import { prefixRange } from '../db/keys.js';
+import {
+  changePages,
+  diffPages,
+  type KeyRange,
+  type Read,
+  revertCommand,
+  revisionAt,
+  type StoredChange,
+  type StoredDifference,
+  type StoredValue,
+  statePages,
+  versionPages,
+} from './pages.js';
+
+/** A revision, or a date, which stands for the last revision at that time. */
+export type Moment = number | Date;
+
+interface Transition<T> {
+  readonly key: string;
+  /** Undefined if the key is absent, or if its contents are not kept. */
+  readonly value: T | undefined;
+  readonly previous: T | undefined;
+  /** Only for a collection or a string over 2 MiB, whose contents are not kept: its type, as TYPE names it. */
+  readonly valueType?: string;
+  readonly previousType?: string;
+  readonly revision: number;
+  readonly date: Date;
+  /** The user who made the change. Undefined for an expiry. */
+  readonly author: string | undefined;
+}
+
+/** One change of a key. `touch` changed only its TTL. */
+export interface Version<T> extends Transition<T> {
+  readonly type: 'set' | 'touch' | 'delete' | 'expire' | 'evict';
+}
+
+/** A key at two moments, with the revision, date and author of its last change between them. */
+export interface Difference<T> extends Transition<T> {
+  /** What `revert` would do: restore `previous`, delete the key, leave it alone, or fail because it is not kept. */
+  readonly revert: 'set' | 'delete' | 'skip' | 'refuse';
+}
+
+/** The result of `history.diff`. `since` and `until` are the revisions that it compares. */
+export interface Diff<T> {
+  readonly since: number;
+  readonly until: number;
+  readonly entries: Difference<T>[];
+}
+
+export interface VersionOptions extends CallOptions {
+  /** Begins below this revision. For the next page, pass the last one that you got. */
+  readonly before?: number | undefined;
+  /** The maximum number of versions. Default: all that are kept. */
+  readonly limit?: number | undefined;
+}
+
+export interface DiffOptions extends CallOptions {
+  /** Default: the present. */
+  readonly until?: Moment | undefined;
+}
+
+export interface RevertOptions extends CallOptions {
+  /** Rejects with the code `conflict` if one of the keys has changed after this revision, the `until` of a diff. */
+  readonly ifUnchanged?: number;
+}
+
+function checkMoment(name: string, value: unknown): Moment {
+  if (isDate(value) ? value.getTime() >= 0 : Number.isSafeInteger(value) && Number(value) >= 0) return value as Moment;
+  throw argumentError(name, 'a revision or a valid Date', value);
+}
+
+const isKept = (value: StoredValue): value is Buffer | null => !Array.isArray(value);
+
+function notKept(key: string, type: string): DistributedError {
+  const [code, what] =
+    type === 'string' ? (['too-large', 'string over 2 MiB'] as const) : (['wrong-type', type] as const);
+  return new DistributedError(code, `${JSON.stringify(key)} was a ${what}, whose contents are not kept; use a backup`);
+}
+
+/** Reads and restores earlier states. Each request has its own deadline. */
+export class History<T> {
+  readonly #scope: Scope<T, never>;
+
+  constructor(scope: Scope<T, never>) {
+    this.#scope = scope;
+  }
+
+  /** Yields the changes of a key that are kept, newest first. */
+  versions(key: string, options: VersionOptions = {}): AsyncIterableIterator<Version<T>> {
+    const fullKey = this.#scope.prefix + checkString('key', key);
+    const read = this.#reader('versions', options, 'before', 'limit');
+    if (options.before !== undefined) checkInteger('before', options.before, 0);
+    if (options.limit !== undefined) checkInteger('limit', options.limit, 0);
+    return this.#versions(versionPages(read, fullKey, options));
+  }
+
+  async *#versions(pages: ReturnType<typeof versionPages>) {
+    for await (const { versions } of pages) for (const change of versions) yield this.#versionOf(change);
+  }
+
+  /** The value that a key had; undefined if there was no such key. */
+  get(key: string, asOf: Moment, options?: CallOptions): Promise<T | undefined> {
+    const from = this.#scope.prefix + checkString('key', key);
+    const read = this.#reader('history.get', options);
+    const entries = this.#entries(read, { from, to: `${from}\0` }, checkMoment('asOf', asOf), false);
+    return entries.next().then(({ value: entry }) => entry?.value);
+  }
+
+  /** Yields the strings that were under `prefix`, in byte order. */
+  list(prefix: string, asOf: Moment, options?: CallOptions): AsyncIterableIterator<{ key: string; value: T }> {
+    return this.#entries(this.#reader('history.list', options), this.#range(prefix), checkMoment('asOf', asOf), true);
+  }
+
+  async *#entries(read: Read, range: KeyRange, asOf: Moment, skipsCollections: boolean) {
+    for await (const { entries } of statePages(read, range, await revisionAt(read, range.from, asOf)))
+      for (const [bytes, value] of entries) {
+        const key = this.#keyOf(bytes);
+        if (isKept(value)) yield { key, value: this.#scope.codec.decode(value!, key) };
+        else if (!skipsCollections || String(value) === 'string') throw notKept(key, String(value));
+      }
+  }
+
+  /** Yields the changes under `prefix` after `since`, oldest first, and ends at the present. */
+  changes(prefix: string, since: Moment, options?: CallOptions): AsyncIterableIterator<Version<T>> {
+    return this.#changes(this.#reader('changes', options), this.#range(prefix), checkMoment('since', since));
+  }
+
+  async *#changes(read: Read, range: KeyRange, since: Moment) {
+    for await (const { changes } of changePages(read, range, await revisionAt(read, range.from, since)))
+      for (const change of changes) yield this.#versionOf(change);
+  }
+
+  /** The keys under `prefix` that differ between two moments, in byte order. */
+  diff(prefix: string, since: Moment, options: DiffOptions = {}): Promise<Diff<T>> {
+    const read = this.#reader('diff', options, 'until');
+    if (options.until !== undefined) checkMoment('until', options.until);
+    return this.#diff(read, this.#range(prefix), checkMoment('since', since), options.until);
+  }
+
+  async #diff(read: Read, range: KeyRange, start: Moment, end: Moment | undefined): Promise<Diff<T>> {
+    const since = await revisionAt(read, range.from, start);
+    let until = end === undefined ? undefined : await revisionAt(read, range.from, end);
+    const entries: Difference<T>[] = [];
+    for await (const page of diffPages(read, range, since, until)) {
+      until = page.revision;
+      for (const entry of page.entries)
+        entries.push({ ...this.#transitionOf(entry), revert: String(entry.revert) as Difference<T>['revert'] });
+    }
+    return { since, until: until!, entries };
+  }
+
+  /**
+   * Makes the keys under `prefix` what they were, in one atomic change. Resolves with the number of changed keys.
+   *
+   * @example
+   * const diff = await db.history.diff('config/', new Date(Date.now() - 3_600_000));
+   * await db.history.revert('config/', diff.since, { ifUnchanged: diff.until });
+   */
+  revert(prefix: string, to: Moment, options: RevertOptions = {}): Promise<number> {
+    const read = this.#reader('revert', options, 'ifUnchanged');
+    const range = this.#range(prefix);
+    // With `in`, an undefined `ifUnchanged` fails instead of dropping the condition.
+    const ifUnchanged = 'ifUnchanged' in options ? checkInteger('ifUnchanged', options.ifUnchanged, 0) : undefined;
+    const write = (revision: number) =>
+      this.#scope.core.write(revertCommand(range, revision, ifUnchanged), options).then(Number);
+    // A revision is sent at once, so that the write keeps its place among the client's calls.
+    return typeof checkMoment('to', to) === 'number' ? write(Number(to)) : revisionAt(read, range.from, to).then(write);
+  }
+
+  #reader(method: string, options: CallOptions | undefined, ...optionNames: string[]): Read {
+    checkOptions(method, options, ...optionNames);
+    return (args) => this.#scope.core.read(args, options);
+  }
+
+  #range(prefix: string): KeyRange {
+    return prefixRange(this.#scope.prefix + checkString('prefix', prefix));
+  }
+
+  #keyOf(bytes: Buffer): string {
+    return bytes.toString('utf8', Buffer.byteLength(this.#scope.prefix));
+  }
+
+  #versionOf(change: StoredChange): Version<T> {
+    return { ...this.#transitionOf(change), type: String(change.type) as Version<T>['type'] };
+  }
+
+  #transitionOf({
+    value,
+    previous,
+    revision,
+    date,
+    author,
+    ...stored
+  }: StoredChange | StoredDifference): Transition<T> {
+    const key = this.#keyOf(stored.key);
+    const decode = (bytes: StoredValue) => (bytes && isKept(bytes) ? this.#scope.codec.decode(bytes, key) : undefined);
+    return {
+      key,
+      value: decode(value),
+      previous: decode(previous),
+      ...(!isKept(value) && { valueType: String(value) }),
+      ...(!isKept(previous) && { previousType: String(previous) }),
+      revision,
+      date: new Date(date),
+      author: author?.toString(),
+    };
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Reads HISTORY page by page, with keys and values as bytes. The client, the CLI and the web page build on this.
+ *
+ * A page can be short, or even empty, although more follows. Only its cursor says where the reply ends.
+ */
+import type { Answer } from '../core/reply.js';
+import { decoder, hasRevisionAnd } from '../core/reply-decoders.js';
+import type { Word } from '../line-codec.js';
+
+/** Sends a command that changes nothing, such as `(args) => core.read(args, options)`. */
+export type Read = (args: Word[]) => Promise<Answer>;
+
+/** Keys within one declared prefix, as `prefixRange` gives them. An empty `to` means that there is no upper bound. */
+export interface KeyRange {
+  readonly from: Word;
+  readonly to: Word;
+}
+
+/** A string; null if the key was absent; or the name of the type, if the contents are not kept. */
+export type StoredValue = Buffer | null | readonly [type: Buffer];
+
+type Transition = {
+  readonly key: Buffer;
+  readonly previous: StoredValue;
+  readonly value: StoredValue;
+  readonly revision: number;
+  /** Unix ms. */
+  readonly date: number;
+  readonly author: Buffer | null;
+};
+/** `type` is `set`, `touch`, `delete`, `expire` or `evict`. */
+export type StoredChange = Transition & { readonly type: Buffer };
+/** `revert` is `set`, `delete`, `skip` or `refuse`. Revision, date and author are those of the key's last change. */
+export type StoredDifference = Transition & { readonly revert: Buffer };
+
+export type StoredDeclaration = {
+  readonly database: number;
+  readonly prefix: Buffer;
+  /** 0: no age limit. */
+  readonly keepMs: number;
+  readonly maxBytes: number;
+  readonly bytes: number;
+  readonly floor: number;
+  readonly oldestDate: number | null;
+};
+
+type VersionPage = { readonly floor: number; readonly versions: readonly StoredChange[]; readonly next: number | null };
+type KeyPage<Entry> = { readonly revision: number; readonly entries: readonly Entry[]; readonly next: Buffer | null };
+type StatePage = KeyPage<readonly [key: Buffer, value: StoredValue, revision: number]>;
+type DiffPage = KeyPage<StoredDifference>;
+type ChangePage = { readonly revision: number; readonly key: Buffer | null; readonly changes: readonly StoredChange[] };
+
+const versionPageOf = decoder<VersionPage>('HISTORY', (answer) => Array.isArray(Object(answer).versions));
+const statePageOf = decoder<StatePage>('HISTORY', (answer) => hasRevisionAnd('entries', answer));
+const diffPageOf = decoder<DiffPage>('HISTORY', (answer) => hasRevisionAnd('entries', answer));
+const changePageOf = decoder<ChangePage>('HISTORY', (answer) => hasRevisionAnd('changes', answer));
+const declarationsOf = decoder<readonly StoredDeclaration[]>('HISTORY', Array.isArray);
+
+const maxPageRows = 1_000;
+const limitOf = (rows = maxPageRows): string[] => ['LIMIT', `${Math.min(rows, maxPageRows)}`];
+const option = (name: string, value: number | undefined): string[] => (value === undefined ? [] : [name, `${value}`]);
+
+/** The declared prefixes of all databases. */
+export const declarations = (read: Read) => read(['HISTORY', 'LIST']).then(declarationsOf);
+
+/** Turns a date into the revision at that date. `key` is the declared prefix, or any key under it. */
+export const revisionAt = async (read: Read, key: Word, when: number | Date): Promise<number> =>
+  typeof when === 'number' ? when : Number(await read(['HISTORY', 'DATE', key, `${when.getTime()}`]));
+
+/** Yields up to `limit` changes of a key below the revision `before`, newest first. */
+export async function* versionPages(
+  read: Read,
+  key: Word,
+  { before, limit = Number.POSITIVE_INFINITY }: { before?: number | undefined; limit?: number | undefined } = {},
+): AsyncGenerator<VersionPage> {
+  while (limit > 0) {
+    const page = versionPageOf(await read(['HISTORY', 'KEY', key, ...option('BEFORE', before), ...limitOf(limit)]));
+    yield page;
+    if (page.next === null) return;
+    limit -= page.versions.length;
+    before = page.next;
+  }
+}
+
+/** Yields the keys as they were at a revision. */
+export async function* statePages(read: Read, { from, to }: KeyRange, revision: number): AsyncGenerator<StatePage> {
+  for (let next: Word | null = from; next !== null; ) {
+    const page = statePageOf(await read(['HISTORY', 'RANGE', next, to, `${revision}`, ...limitOf()]));
+    yield page;
+    next = page.next;
+  }
+}
+
+/** Yields the keys that differ between two revisions. `until` defaults to the revision of the first page. */
+export async function* diffPages(read: Read, { from, to }: KeyRange, since: number, until?: number) {
+  for (let next: Word | null = from; next !== null; ) {
+    const options = [...option('UNTIL', until), ...limitOf()];
+    const page = diffPageOf(await read(['HISTORY', 'DIFF', next, to, `${since}`, ...options]));
+    yield page;
+    until = page.revision;
+    next = page.next;
+  }
+}
+
+/** Yields the changes after a revision, up to the present. A page ends with a whole `revision`. */
+export async function* changePages(read: Read, { from, to }: KeyRange, after: number) {
+  let unfinished: StoredChange[] = [];
+  for (let cursor: Word[] = [`${after}`]; ; ) {
+    const page = changePageOf(await read(['HISTORY', 'CHANGES', from, to, ...cursor, ...limitOf()]));
+    const revision = page.key === null ? page.revision : page.revision - 1;
+    const changes = revision > after ? unfinished : [];
+    if (revision > after) unfinished = [];
+    for (const change of page.changes) (change.revision > revision ? unfinished : changes).push(change);
+    if (revision > after) yield { revision, changes };
+    if (page.key === null) return;
+    after = Math.max(after, revision);
+    cursor = [`${page.revision}`, 'KEY', page.key];
+  }
+}
+
+/** The command that makes keys what they were at a revision. `ifUnchanged` is the `revision` of their diff. */
+export const revertCommand = ({ from, to }: KeyRange, revision: number, ifUnchanged?: number): Word[] => [
+  'REVERT',
+  from,
+  to,
+  `${revision}`,
+  ...option('IFUNCHANGED', ifUnchanged),
+];
