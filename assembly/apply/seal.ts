@@ -121,6 +121,7 @@ function resetOpenEntry(channel: Channel): void {
   channel.persists = 0;
   channel.sessions = 0;
   channel.carried = 0;
+  channel.hasAuthor = channel.isAuthorCurrent = 0;
   channel.entryTaken = 1;
 }
 

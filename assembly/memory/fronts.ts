@@ -52,6 +52,8 @@ export class Channel extends Stream {
   clientBytes: u64; // bytes of the blocks allocated for its clients
   releasedRevisions: u32; // number of released revisions queued at F_RELEASED
   snapshots: u32; // number of open transactions that hold a revision
+  hasAuthor: u32; // open entry: 1 once it names an author
+  isAuthorCurrent: u32; // 1: that is the user of the connection whose input is parsed
 }
 
 // @ts-ignore: decorator

@@ -125,6 +125,15 @@ groups:
           severity: warning
         annotations:
           summary: 'The keys of {{ $labels.job }} are near their limit.'
+      - alert: DistributedHistoryTooShort
+        expr: >-
+          count by (job, history) (distributed_history_bytes > 0.95 * distributed_history_limit_bytes
+          and time() - distributed_history_oldest_timestamp_seconds < 0.95 * distributed_history_keep_seconds)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The history {{ $labels.history }} is full, and forgets changes early.'
       - alert: DistributedDiskSpaceLow
         expr: distributed_disk_free_bytes < 2 * distributed_memory_logical_bytes + 128 * 1024 * 1024
         for: 5m

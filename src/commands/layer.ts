@@ -3,6 +3,7 @@
 import type { Difference, Rope } from '../base/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { PAGE_KEY_BYTES, pageBytesOf, type ValueType } from '../store/collections.js';
+import { changeOverhead } from '../store/history.js';
 import type { Quarters } from '../store/reserve.js';
 import { residentSize } from '../store/resident.js';
 import { logicalSize } from '../store/store.js';
@@ -133,6 +134,8 @@ export interface Effect {
   readonly deadline: number;
   /** The value that the key had, if it was of the same type. */
   readonly old?: string | undefined;
+  /** Set only under a declared prefix. */
+  readonly isLeased?: boolean;
   readonly oldDeadline?: number | undefined;
   /** The difference from `old`, if the request edited the string in place. */
   readonly difference?: Difference | undefined;
@@ -218,6 +221,15 @@ export class Totals {
     if (value !== undefined) this.#count(1, key, value.length);
     if (oldLength !== undefined) this.#count(-1, key, oldLength);
     else this.newBytes += value?.length ?? 0;
+  }
+
+  /** Accounts for the history of a write, which keeps `oldLength` bytes of the old value. */
+  addHistory(key: string, oldLength = 0): void {
+    const overhead = changeOverhead(key.length);
+    this.growth += overhead + oldLength;
+    this.residentGrowth += overhead + residentSize(0, oldLength);
+    this.grossResidentGrowth += overhead + residentSize(0, oldLength);
+    this.#valueGrowth += oldLength;
   }
 
   #count(sign: number, key: string, length: number): void {

@@ -7,12 +7,12 @@ import { type Effect, effectBytes } from '../store/rounds.js';
 export function effectsOf({ wipes, effects, pages, trash }: Changes): Effect[] {
   const roundEffects: Effect[] = wipes ? [{ kind: 'wipe' }] : [];
   const keepsAllPages = pages.length === 0 && trash.length === 0;
-  for (const { key, value, type, deadline, old, oldDeadline, difference, keepsPages = false } of effects) {
+  for (const { key, value, type, deadline, old, oldDeadline, difference, isLeased, keepsPages = false } of effects) {
     if (value === null) roundEffects.push({ kind: 'delete', key, keepsPages });
     // Log a TTL-only change as a deadline effect, so that the change feed reports `touch` instead of `modify`.
     else if (type !== ValueType.string && keepsAllPages && deadline !== oldDeadline && value === old)
       roundEffects.push({ kind: 'deadline', key, valueLength: value.length, deadline });
-    else roundEffects.push({ kind: 'put', key, value, deadline, type, keepsPages, old, difference });
+    else roundEffects.push({ kind: 'put', key, value, deadline, type, keepsPages, old, difference, isLeased });
   }
   for (const value of trash) roundEffects.push({ kind: 'trash', value });
   for (const { key, value, old } of pages) roundEffects.push({ kind: 'page', key, value, old });

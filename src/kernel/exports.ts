@@ -28,6 +28,7 @@ export type KernelExports = {
   publishedRevision(): number;
   ringFloor(): number;
   takeHits(): number;
+  historyBytes(id: number): number;
   loadBegin(spills: number): void;
   loadChunk(at: number, bytes: number): number;
   loadEnd(): number;

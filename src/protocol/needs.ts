@@ -60,6 +60,8 @@ export const demands = {
   changes: of('read'),
   /** The command searches keys, and returns those that the user may read. */
   find: of('read'),
+  /** REVERT, which checks each key that it reads or changes. */
+  revert: of('write'),
   publish: of('pubsub', channel),
   subscribe: of('pubsub', channel),
   pubsub: of('pubsub'),

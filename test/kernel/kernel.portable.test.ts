@@ -19,6 +19,7 @@ test.each([
   const imports = [...wat.matchAll(/^\s*\(import "(\w+)" "(\w+)"/gm)].map((match) => `${match[1]}.${match[2]}`);
   expect(imports.sort()).toEqual([
     ...['commit', 'copy', 'length', 'owner', 'read', 'setOwner', 'write'].map((name) => `arenas.${name}`),
+    'env.author',
     'env.authorize',
     'env.denied',
     'env.fail',

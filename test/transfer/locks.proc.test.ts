@@ -41,7 +41,7 @@ it.each(['app/lock', 'app/users#r/1'])('does not give the lock %s back to an ear
 
   const result = await run('import', file, '--if-absent');
   expect(result).toMatchObject({ code: 0, stdout: expect.stringContaining('skipped 1\n  1 of locks and leases') });
-  expect(await own(`ACQUIRE ${name} ${first} 600000`)).toBe(null);
+  expect(await own(`RENEW ${first} 600000 ${name}`)).toBe(0);
   expect(await own(`ACQUIRE ${name} ${second} 600000`)).toEqual(holder);
 });
 

@@ -13,19 +13,22 @@ import * as command from './command';
 import { Err } from '../errors';
 import * as list from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
-import { committedKind, freedBy, liveIn, recordIn, growthError, sizeOf, writeOperation } from './records';
+import { committedKind, freedBy, growthError, isKeptByHistory, liveIn, recordIn } from './records';
+import { residentFreedBy, sizeOf, writeOperation } from './records';
 import { isWrongType, stepHolds } from './step';
 import { HEAD, operationBytes } from '../validate';
 import { Op, OpFlag } from '../../format';
 import { allocWindow, fillWindow, firstCheck, touchWindow, WINDOW, windowEntry, windowSlot } from './window';
 import { COMMIT_STATE } from '../../layout';
 import { pad4 } from '../../memory/memory';
+import { DEADLINE_UNITS, expiryWork } from '../../table/expiry';
 import { hashKey } from '../../table/hash';
+import { history } from '../../table/history';
 import { logicalSize } from '../../table/record';
 import { growSome, locate } from '../../table/table';
 import { newest, nextRevision, removeRecord } from '../../table/version';
 import { asOperation } from './step-format';
-import { residentOf, residentSize } from '../../table/resident';
+import { residentSize } from '../../table/resident';
 import { asCheck } from './data-format';
 
 /** Progress of the current COMMIT. The range comparison state follows it in memory (range.ts). */
@@ -105,6 +108,7 @@ export function commitSome(at: u32, budget: i32): i32 {
       return budgetLeft - 1;
     }
     if (state.place > startAt) budgetLeft -= <i32>((state.place - startAt) >> 10);
+    if (history.count != 0) budgetLeft -= DEADLINE_UNITS * <i32>expiryWork();
   }
   return budgetLeft;
 }
@@ -242,10 +246,10 @@ function measureWindow(at: u32): i32 {
     const slot = windowSlot(entry, p + HEAD, keyLen);
     if (<u32>asOperation(p).code != Op.SET) {
       growth -= <i64>freedBy(liveIn(slot));
-      state.residentGrowth -= <i64>residentOf(liveIn(slot));
+      state.residentGrowth -= <i64>residentFreedBy(liveIn(slot));
     } else {
-      state.residentGrowth += <i64>residentSize(keyLen, dataBytes - keyLen) - <i64>residentOf(recordIn(slot));
-      const keepsHead = ((<u32>asOperation(p).flags) & OpFlag.KEEP_TYPE) != 0;
+      state.residentGrowth += <i64>residentSize(keyLen, dataBytes - keyLen) - <i64>residentFreedBy(recordIn(slot));
+      const keepsHead = ((<u32>asOperation(p).flags) & OpFlag.KEEP_TYPE) != 0 && !isKeptByHistory(recordIn(slot));
       growth += <i64>logicalSize(dataBytes) - <i64>(keepsHead ? sizeOf(recordIn(slot)) : freedBy(recordIn(slot)));
     }
     p += operationBytes(p);

@@ -187,6 +187,7 @@ function processChunk(c: Connection, p: usize, end: usize): void {
   const flags = c.flags;
   if ((flags & (Flag.OPEN | Flag.CLOSED)) != Flag.OPEN || (flags & (Flag.OVERLONG | Flag.INPUT_ENDED)) != 0) return;
   if (c.cause != Cause.NONE) return bufferInput(c, p, end);
+  ownChannel().isAuthorCurrent = 0;
   if ((flags & Flag.RESP) != 0) return processRequests(c, p, end);
   if (heldBytes(c) != 0) {
     const newlineAt = findNewline(p, end);
@@ -239,6 +240,7 @@ function checkPartialLine(c: Connection): void {
 
 /** Parses the complete lines or requests in the connection's buffer. */
 function parseHeld(c: Connection): void {
+  ownChannel().isAuthorCurrent = 0;
   if ((c.flags & Flag.RESP) != 0) return heldConsume(c, parseRequests(c, heldAt(c), heldEnd(c)));
   if (heldBytes(c) == 0) return;
   const at = parseRange(c, heldAt(c), heldEnd(c));

@@ -4,13 +4,14 @@
  *
  * To add a metric, add a row. If the node does not know the figure anyway, count it in meters.ts.
  *
- * Invariant: the values of a label come from a table of the program, or are ids of members or declared caches. So none
+ * Invariant: the values of a label come from a table of the program, or are members or declared prefixes. So none
  * is a key or the name of a user, and their number is bounded.
  */
 
 import { clientKey, databaseOf } from '../../protocol/databases.js';
 import { memberIds } from '../../raft/membership.js';
 import type { CommandStats } from '../../store/command-stats.js';
+import type { HistorySummary } from '../../store/history.js';
 import type { StoreStats } from '../../store/store.js';
 import type { Cache } from '../application.js';
 import type { Replica } from '../replica.js';
@@ -25,6 +26,7 @@ export type Metrics = Readonly<Record<string, Figure>>;
 interface Sample {
   readonly stats: StoreStats;
   readonly commandStats: CommandStats | undefined;
+  readonly histories: readonly HistorySummary[];
   readonly showsCache: (prefix: string) => boolean;
 }
 
@@ -62,13 +64,19 @@ const perPool = (name: string, figure: 'bytes' | 'limitBytes' | 'waiters', help:
     application.connections.memory.report(figure),
   );
 
-const cacheLabel = (prefix: string): string =>
-  prefix === '' ? '*' : `${databaseOf(prefix)}:${Buffer.from(clientKey(prefix), 'latin1')}`;
+const prefixText = (prefix: string): string => Buffer.from(clientKey(prefix), 'latin1').toString();
+const cacheLabel = (prefix: string): string => (prefix === '' ? '*' : `${databaseOf(prefix)}:${prefixText(prefix)}`);
 
 const perCache = (name: string, field: Exclude<keyof Cache, 'prefix'>, help: string): MetricRow =>
   labelledMetric(`cache_${name}`, 'cache', help, ({ application }, { showsCache }) => {
     const caches = application.caches.measured().filter((cache) => field in cache && showsCache(cache.prefix));
     return Object.fromEntries(caches.map((cache) => [cacheLabel(cache.prefix), cache[field]!]));
+  });
+
+const perHistory = (name: string, help: string, read: (history: HistorySummary) => number | null): MetricRow =>
+  labelledMetric(`history_${name}`, 'history', help, (_, { histories }) => {
+    const known = histories.filter((history) => read(history) !== null);
+    return Object.fromEntries(known.map((one) => [`${databaseOf(one.prefix)}:${prefixText(one.prefix)}`, read(one)!]));
   });
 
 const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
@@ -230,6 +238,22 @@ export const metricTable: readonly MetricRow[] = [
   perCache('hits_total', 'hits', 'Reads of a cache that found their key, in the whole cluster.'),
   perCache('misses_total', 'misses', 'Reads of a cache that found no key, in the whole cluster.'),
   perCache('evictions_total', 'evictions', 'Keys that were evicted from a cache, in the whole cluster.'),
+  perHistory(
+    'bytes',
+    'The size of the changes that a history keeps. The label is `DATABASE:PREFIX`.',
+    ({ bytes }) => bytes,
+  ),
+  perHistory('limit_bytes', 'The size above which a history forgets its oldest changes.', ({ maxBytes }) => maxBytes),
+  perHistory(
+    'keep_seconds',
+    'How long a history should keep changes; 0 if only its size limits it.',
+    ({ keepMs }) => keepMs / 1_000,
+  ),
+  perHistory(
+    'oldest_timestamp_seconds',
+    'The date of the oldest change that a history keeps.',
+    ({ oldestDate }) => oldestDate && oldestDate / 1_000,
+  ),
   metric(
     'memory_capacity_bytes',
     'How much data this node can hold at the current key and value sizes, if that is known.',
@@ -274,7 +298,8 @@ export const metricTable: readonly MetricRow[] = [
 ];
 
 export function readMetrics(node: Replica, showsCache: Sample['showsCache'] = () => true): Metrics {
-  const sample = { stats: node.store.stats(), commandStats: node.store.commandStats?.(), showsCache };
+  const histories = node.application.histories.filter(({ prefix }) => showsCache(prefix));
+  const sample = { stats: node.store.stats(), commandStats: node.store.commandStats?.(), histories, showsCache };
   const figures = metricTable.map(({ name, read }) => [name, read(node, sample)] as const);
   return Object.fromEntries(figures.flatMap(([name, figure]) => (figure === undefined ? [] : [[name, figure]])));
 }

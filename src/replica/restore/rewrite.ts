@@ -10,6 +10,7 @@ import { getU32, getU64, putU32, putU64 } from '../../base/bytes.js';
 import { pad4 } from '../../base/format.js';
 import { StateHasher } from '../../base/state-hash.js';
 import { isUserKind, Kind } from '../../store/collections.js';
+import { HISTORY_KEY, historyMark } from '../../store/history.js';
 import {
   keyLengthIn,
   keyWord,
@@ -42,6 +43,7 @@ export function rewrite(store: Store, changes: Changes): RewrittenSnapshot {
   const { revision, logTimeMs, limitBytes } = changes;
   const oldState = store.snapshotBegin();
   store.snapshotEnd();
+  const hasHistory = store.system(HISTORY_KEY) !== undefined;
   const addedEntries = changes.adds.map((record) => entryOf(record, revision));
   let [hash, logicalBytes, keys, size] = [BigInt(`0x${oldState.stateHash}`), oldState.logicalBytes, 0, 0];
   const adjustTotals = (entry: Uint8Array, sign: 1 | -1): void => {
@@ -51,7 +53,7 @@ export function rewrite(store: Store, changes: Changes): RewrittenSnapshot {
   for (const entry of addedEntries) adjustTotals(entry, 1);
   for (const chunk of chunksOf(store, changes, addedEntries, (entry) => adjustTotals(entry, -1))) {
     size += chunk.length;
-    keys += liveKeys(chunk, logTimeMs);
+    keys += liveKeys(chunk, logTimeMs, hasHistory);
   }
   const stateHash = BigInt.asUintN(64, hash).toString(16).padStart(16, '0');
   const state = { ...oldState, revision, logTimeMs, limitBytes, stateHash, logicalBytes, keys };
@@ -95,10 +97,11 @@ function keyAt(chunk: Uint8Array, at: number): string {
   return Buffer.from(chunk.subarray(from, from + keyLengthAt(chunk, at))).toString('latin1');
 }
 
-function liveKeys(chunk: Uint8Array, logTimeMs: number): number {
+function liveKeys(chunk: Uint8Array, logTimeMs: number, hasHistory: boolean): number {
   let keys = 0;
   for (let at = 0; at < chunk.length; at = endOf(chunk, at)) {
     const deadline = getU64(chunk, at + SnapshotEntry.deadline);
+    if (hasHistory && keyAt(chunk, at).startsWith(historyMark)) continue;
     if (isUserKind(kindAt(chunk, at)) && (deadline === 0 || deadline > logTimeMs)) keys++;
   }
   return keys;

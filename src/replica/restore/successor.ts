@@ -8,6 +8,7 @@
  *   an origin counts as never written to, and yields to any cluster that lists its node (cluster-choice.ts).
  * - *Revision.* The old cluster's highest revision is unknown, and two restores of one file must not reuse revisions.
  *   So revisions restart at the number of microseconds since 2025, which grows faster than any cluster writes.
+ *   Each history notes the revisions in between as lost.
  * - *Log time.* It advances by the time since the state's date, so that old locks and sessions do not come back.
  *   The time until the node starts counts as an outage.
  *
@@ -23,6 +24,7 @@ import { type Log, openLog } from '../../log/log.js';
 import { clearStaging, commitReplacement, finishReplacement, stagingOf } from '../../log/recovery/replacement.js';
 import { type Done, LogError } from '../../log/types.js';
 import { LIMIT_KEY, MEMBERS_KEY } from '../../store/config.js';
+import { be64, declarationsIn, le64, spaceOf } from '../../store/history.js';
 import { originKey, type Store, type StoreOptions } from '../../store/store.js';
 import { WasmStore } from '../../store/wasm-store.js';
 import { arenaBytes, heapBytes, inMiB } from '../health/memory.js';
@@ -176,8 +178,12 @@ async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, p
   const oldStats = store.stats();
   const nowMs = clock.wall();
   const limit = limitBytes ?? oldStats.limitBytes;
+  const revision = start?.revision ?? firstRevision(nowMs, oldStats.revision, dateMs);
+  const gaps = declarationsIn(store).list.map(
+    ({ id }): AddedRecord => [spaceOf(id, 'g') + be64(revision), Buffer.from(le64(oldStats.revision), 'latin1'), 0],
+  );
   const { size, chunks, ...rewritten } = rewrite(store, {
-    revision: start?.revision ?? firstRevision(nowMs, oldStats.revision, dateMs),
+    revision,
     logTimeMs: store.logTime + (nowMs - dateMs),
     limitBytes: limit,
     drops: (key) => key === MEMBERS_KEY || key === LIMIT_KEY || key.startsWith(originKey(new Uint8Array(0))),
@@ -186,6 +192,7 @@ async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, p
       [LIMIT_KEY, new Uint8Array(BigUint64Array.of(BigInt(limit)).buffer)],
       // Use start count 0, so that the node's first real start counts as newer.
       [originKey(identity), new Uint8Array(BigUint64Array.of(0n, BigInt(start?.sequence ?? 0)).buffer)],
+      ...gaps,
       ...(start?.records ?? []),
     ],
   });

@@ -10,8 +10,15 @@
 
 import type { NodeOptions } from '../../config/options.js';
 import type { Encryption, Env, Socket } from '../../env/env.js';
+import type { Audit } from '../../executor/activity/audit.js';
 import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certificate-names.js';
-import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
+import {
+  ClusterFormatError,
+  type ClusterRequest,
+  type HistoryRequest,
+  type Login,
+  parseRequest,
+} from '../../protocol/cluster.js';
 import { BACKUP } from '../../protocol/command-rules.js';
 import { categories } from '../../protocol/needs.js';
 import { commandDenial, mayRun, maySeeCache, type Permissions } from '../../protocol/permissions.js';
@@ -25,6 +32,7 @@ import { type Logins, loginTimeoutMs } from './logins.js';
 interface Dependencies {
   readonly denials: DenialLog;
   readonly env: Env;
+  readonly executor: { readonly audit: Audit };
   readonly logins: Logins;
   readonly options: NodeOptions;
   readonly replica: ReplicaApi;
@@ -103,7 +111,8 @@ export async function answerClient(
   const isCertified = hasNodeCertificate(socket.encryption, plain);
   const mayBeNode = node.env.network.tls?.isRequired ? isCertified : isPeerRequest(plain);
   const needsNoUser = (): boolean => node.replica.users.isOpen || mayBeNode;
-  const dependsOnUser = takesConnection(plain) || (plain.request === 'caches' && login !== undefined);
+  const dependsOnUser =
+    takesConnection(plain) || plain.request === 'history' || (plain.request === 'caches' && login !== undefined);
   if (needsNoUser() && !dependsOnUser) {
     node.answerRequest(line, answer, isCertified);
     return;
@@ -137,11 +146,25 @@ export async function answerClient(
   });
   if (plain.request === 'caches' && typeof identity !== 'string')
     return answer(withVisibleCaches(await askLeader(node, plain), node.replica.users, identity));
+  if (plain.request === 'history') {
+    const reply = await askLeader(node, plain);
+    const { done, again } = JSON.parse(reply) as { done?: true; again?: boolean };
+    const who = { identity: { user, isProved: true }, remote: socket.remote };
+    node.executor.audit.log(who, describeHistoryRequest(plain), done ? 'ok' : again ? 'unknown' : 'failed');
+    return answer(reply);
+  }
   if (!takesConnection(plain)) return answer(await askLeader(node, plain));
   if (!release()) return;
   const receiver = { socket, client, refusal: authorize };
   if (plain.request === 'log') node.replica.backups.feed(receiver, plain);
   else node.replica.backups.serve(receiver);
+}
+
+function describeHistoryRequest(request: HistoryRequest): string {
+  const { action, database = 0, prefix = '' } = request;
+  const limits = action === 'add' ? ` KEEP ${request.keepMs ?? 0} SIZE ${request.maxBytes ?? 0}` : '';
+  const details = action === 'trim' ? ` BEFORE ${request.before}` : limits;
+  return `HISTORY ${action.toUpperCase()} ${database}${details} ${JSON.stringify(Buffer.from(prefix, 'base64').toString())}`;
 }
 
 /** Whether the request keeps its connection open to stream data after the answer. */

@@ -188,6 +188,7 @@ export class SnapshotLoader {
     if (this.highestRevision > state.revision) return 'revision';
     // Set the log time first, because it determines which keys count as live.
     userTable.time = state.logTimeMs;
+    this.applier.loadDeclarations();
     if (userTable.liveKeys() !== state.keys) return 'keys';
     if (userTable.logicalBytes !== state.logicalBytes) return 'logical-bytes';
     if (userTable.hash.toString() !== state.stateHash) return 'state-hash';

@@ -13,7 +13,6 @@ import type { Texts } from '../texts.js';
 import type { EntryView } from './entry-view.js';
 import { resolveLargeString } from './large.js';
 import type { Table } from './table.js';
-import { residentChange } from './table.js';
 import { parseInteger } from './text.js';
 
 /** Limit on an entry's carried bytes: bytes of stored values that it copies but does not itself contain. */
@@ -133,7 +132,7 @@ export class Steps {
     const { table, wipes } = this;
     let growth = wipes ? table.systemBytes - table.residentBytes : 0;
     for (const [key, state] of this.states)
-      growth += residentChange(key, wipes ? undefined : table.record(key), state?.value.length ?? -1);
+      growth += table.residentChange(key, wipes ? undefined : table.record(key), state?.value.length ?? -1);
     return growth;
   }
 
@@ -162,8 +161,8 @@ export class Steps {
       }
       if (change === 'none') continue;
       // Re-insert the key at the end of `states`, so that heads reach the trash in the order in which steps delete
-      // them.
-      if (isHead(this.current(part.key))) this.states.delete(part.key);
+      // them, and history records its keys in the order of their last writes.
+      if (isHead(this.current(part.key)) || this.table.history.has(part.key)) this.states.delete(part.key);
       this.states.set(part.key, change === 'delete' ? undefined : change);
       changedKeys++;
       if (part.effect === Effect.delete) this.deleted++;

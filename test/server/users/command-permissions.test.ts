@@ -97,6 +97,14 @@ ENTRY a:k b:l                 -
 RANGE a: a; VALUES            ROC
 RANGE a: b                    -
 RANGE a: a; VALUES FOLLOW b:  -
+IFHELD a:j id SET a:k 1       O
+IFHELD b:j id SET a:k 1       -
+HISTORY KEY a:k               ROC
+HISTORY KEY b:k               -
+HISTORY DIFF a: a; 1          ROC
+HISTORY RANGE a: b 1          -
+REVERT a: a; 1                RO
+REVERT a: b 1                 -
 ATOMIC SET a:k 1              WO
 ATOMIC IFREV a:k 0 SET a:k 1  O
 ATOMIC SET a:k 1 DEL b:k      -
@@ -345,7 +353,7 @@ describe('the permission tables of this test', () => {
 
 describe('a user may run exactly the permitted commands', () => {
   const redis = rowsOf(resp);
-  const standalone = /^(CHANGES|ENTRY|RANGE|ATOMIC|ACQUIRE|LOCKINFO) /;
+  const standalone = /^(CHANGES|ENTRY|RANGE|ATOMIC|ACQUIRE|LOCKINFO|IFHELD|HISTORY|REVERT) /;
 
   it('with RESP', async () => {
     expect(await matrix('resp', redis, [])).toEqual(redis.map(wanted));

@@ -1,0 +1,173 @@
+/**
+ * Builds the records of history (src/store/history.ts draws them). Each change of a key under a declared prefix leaves
+ * the state that it replaced in ordinary records, under keys that no database reaches. All writes pass `putRecord` or
+ * `removeRecord` of version.ts, which store these records, so no interface can forget them.
+ *
+ * Invariant: every change after a prefix's floor has its records. When memory cannot hold them, the floor moves.
+ */
+import { hashKey } from './hash';
+import { AUTHOR, declaration, declarationOf, HiddenKey, history, keptLength, KEY_HEAD, MARK } from './history';
+import { expired, FLAG_DELETED, freeBlank, newRecord, RecordHeader } from './record';
+import { stateHash } from './statehash';
+import { locate, slotRecord } from './table';
+import { copyValue } from './value';
+import { isWiped } from './wipe';
+import { check, copy, FAIL_MEMORY, none } from '../memory/memory';
+
+/** The value of a version record. The author and the old value follow. */
+@unmanaged
+class PastState {
+  cause: u8;
+  type: u8;
+  authorLength: u8;
+  isLeased: u8;
+  reserved: u32;
+  date: u64;
+  time: u64;
+  revision: u64;
+  creation: u64;
+  version: u64;
+  deadline: u64;
+}
+const PAST_HEAD = <u32>offsetof<PastState>();
+const ABSENT: u8 = 254;
+const NOT_KEPT: u8 = 255;
+
+
+@unmanaged
+class KeyCounters {
+  creation: u64;
+  version: u64;
+  isLeased: u8;
+}
+
+
+@unmanaged
+class Floor {
+  revision: u64;
+  date: u64;
+}
+
+/**
+ * The records for a change of `changed`'s key at log time `time`, linked by `next`. One marked as deleted stands
+ * for a removal. `old` is the record that was replaced, or 0; it is `changed` itself if that was removed.
+ */
+export function recordsOfChange(
+  changed: RecordHeader,
+  old: RecordHeader,
+  revision: u64,
+  cause: u32,
+  time: u64,
+): RecordHeader {
+  const key = changed.key;
+  const keyLen = changed.keyLength;
+  const id = declarationOf(key, keyLen);
+  const isFull = min(history.spaceBytes, history.residentSpaceBytes) < 0;
+
+  let first = newHidden(id, ascii('s'), keyLen, <u32>offsetof<KeyCounters>());
+  copy(first.key + KEY_HEAD, key, keyLen);
+  const stored = storedAs(first);
+  const oldCounters = changetype<KeyCounters>(stored ? stored.value : 0);
+  const creation = !old ? 0 : stored ? oldCounters.creation : old.revision;
+  const version = !old ? 0 : stored ? oldCounters.version : <u64>1;
+  const continues = !!old && old != changed && !expired(old, time);
+  const counters = changetype<KeyCounters>(first.value);
+  counters.creation = continues ? creation : revision;
+  counters.version = continues ? version + 1 : 1;
+  counters.isLeased = history.isLeasing;
+  if ((continues || history.isLeasing != 0) && (!!stored || !isFull)) prepend(first, none<RecordHeader>(), revision);
+  else if (stored) first.keyWord |= FLAG_DELETED;
+  else first = discard(first, none<RecordHeader>());
+  if (isFull) return prepend(newFloor(id, revision), first, revision);
+
+  const change = newHidden(id, ascii('c'), 8 + keyLen, 0);
+  store<u64>(change.key + KEY_HEAD, bswap(revision));
+  copy(change.key + KEY_HEAD + 8, key, keyLen);
+  // A second write in one revision must not hide what the first replaced.
+  if (storedAs(change)) return discard(change, first);
+
+  const kept = old ? keptLength(old) : 0;
+  const record = newVersion(id, key, keyLen, revision, PAST_HEAD + history.authorLength + kept);
+  const past = changetype<PastState>(record.value);
+  past.cause = <u8>cause;
+  past.type = !old ? ABSENT : old.type == 0 && kept != old.valueLength ? NOT_KEPT : <u8>old.type;
+  past.authorLength = <u8>history.authorLength;
+  past.isLeased = stored ? oldCounters.isLeased : 0;
+  past.reserved = 0;
+  past.date = history.wall;
+  past.time = time;
+  past.revision = old ? old.revision : 0;
+  past.creation = creation;
+  past.version = version;
+  past.deadline = old ? old.deadline : 0;
+  copy(record.value + PAST_HEAD, AUTHOR, history.authorLength);
+  if (kept != 0) copyValue(record.value + PAST_HEAD + history.authorLength, old, 0, kept);
+  return prepend(record, prepend(change, first, revision), revision);
+}
+
+/** The floors, at `revision`, of the histories that have none because they are new or were wiped. */
+export function missingFloors(revision: u64): RecordHeader {
+  let first = none<RecordHeader>();
+  for (let i: u32 = 0; i < history.count; i++) {
+    const floor = newFloor(declaration(i).id, revision);
+    first = storedAs(floor) ? discard(floor, first) : prepend(floor, first, revision);
+  }
+  return first;
+}
+
+/** Allocates a record of history, and writes the head of its key, after which `restBytes` follow. */
+function newHidden(id: u32, letter: u32, restBytes: u32, valueLen: u32): RecordHeader {
+  const record = newRecord(KEY_HEAD + restBytes + valueLen, false);
+  check(!!record, FAIL_MEMORY);
+  record.keyWord = KEY_HEAD + restBytes;
+  record.valueLength = valueLen;
+  record.deadline = 0;
+  record.next = none<RecordHeader>();
+  const key = changetype<HiddenKey>(record.key);
+  key.mark = MARK;
+  key.id = id;
+  key.letter = <u8>letter;
+  return record;
+}
+
+function newFloor(id: u32, revision: u64): RecordHeader {
+  const record = newHidden(id, ascii('f'), 0, <u32>offsetof<Floor>());
+  changetype<Floor>(record.value).revision = revision;
+  changetype<Floor>(record.value).date = history.wall;
+  return record;
+}
+
+/** Zero bytes of the key are escaped, so that the versions of a key stand together, in the order of the keys. */
+function newVersion(id: u32, key: u32, keyLen: u32, revision: u64, valueLen: u32): RecordHeader {
+  let zeros: u32 = 0;
+  for (let i: u32 = 0; i < keyLen; i++) zeros += <u32>(load<u8>(key + i) == 0);
+  const record = newHidden(id, ascii('k'), keyLen + zeros + 9, valueLen);
+  let at = record.key + KEY_HEAD;
+  for (let i: u32 = 0; i < keyLen; i++) {
+    store<u8>(at++, load<u8>(key + i));
+    if (load<u8>(key + i) == 0) store<u8>(at++, 0xff);
+  }
+  store<u8>(at, 0);
+  store<u64>(at + 1, bswap(revision));
+  return record;
+}
+
+/** The record that the table has for the key of `blank`, or 0. */
+function storedAs(blank: RecordHeader): RecordHeader {
+  const slot = locate(hashKey(blank.key, blank.keyLength), blank.key, blank.keyLength);
+  if (slot == 0 || slotRecord(slot).isDeleted || isWiped(slotRecord(slot))) return none<RecordHeader>();
+  return slotRecord(slot);
+}
+
+/** Completes a record whose key and value are in place, and puts it in front of a list. */
+function prepend(record: RecordHeader, rest: RecordHeader, revision: u64): RecordHeader {
+  record.revision = revision;
+  record.stateHash = stateHash(record.key, record.keyLength, record.valueLength, 0, revision, 0);
+  record.next = rest;
+  return record;
+}
+
+function discard(blank: RecordHeader, rest: RecordHeader): RecordHeader {
+  freeBlank(blank, false);
+  return rest;
+}

@@ -1,0 +1,82 @@
+/** What a request for history may read: one declared prefix, revisions that it keeps, and keys of its user. */
+import { clientKey, databaseOf, databaseZeroEnd, storedKey, storedRange } from '../../protocol/databases.js';
+import { type Denial, Refusal } from '../../protocol/permissions.js';
+import { type Declaration, isUnder } from '../../store/history.js';
+import { numberOf } from '../coordination/arguments.js';
+import { endOf } from '../listing/scan.js';
+import { Failure } from '../replies/reply.js';
+import { HistoryReader, type Records, type StoredRange } from './reader.js';
+
+/** A state of the store that does not change while it is read. */
+export interface Moment {
+  readonly records: Records;
+  readonly revision: number;
+  readonly logTime: number;
+  readonly declared: readonly Declaration[];
+  readonly database: number;
+  /** Throws unless the user may run this command. */
+  require(...args: string[]): void;
+}
+
+export const shownKey = (stored: string): string => JSON.stringify(clientKey(stored).slice(0, 256));
+
+export const deniedFailure = ({ refusal, command }: Denial): Failure =>
+  new Failure(
+    refusal === Refusal.command
+      ? `NOPERM this user has no permissions to run the '${command}' command, which this one stands for`
+      : 'NOPERM this user has no permissions to access one of the keys',
+  );
+
+const noHistory = new Failure(
+  'ERR no-history these keys are not within one prefix that has a history; declare it: distributed history add PREFIX',
+);
+
+export const compacted = (why: string): Failure => new Failure(`ERR compacted ${why}`);
+
+const endOfPrefix = ({ prefix }: Declaration): string =>
+  databaseOf(prefix) === 0 ? endOf(prefix) || databaseZeroEnd : endOf(prefix);
+
+export class Scope {
+  readonly reader: HistoryReader;
+  readonly range: StoredRange;
+  readonly floor: number;
+  readonly newest: number;
+
+  constructor({ records, revision, declared }: Moment, range: StoredRange) {
+    const declaration = declared.find(({ prefix }) => isUnder(prefix, range[0]));
+    if (!declaration || range[1] > endOfPrefix(declaration)) throw noHistory;
+    this.reader = new HistoryReader(records, declaration);
+    this.range = range;
+    this.floor = this.reader.floor;
+    this.newest = revision;
+  }
+
+  static ofKey(moment: Moment, key: string): Scope {
+    moment.require('get', key);
+    const stored = storedKey(moment.database, key);
+    return new Scope(moment, [stored, `${stored}\0`]);
+  }
+
+  static ofRange(moment: Moment, from: string, to: string): Scope {
+    // A user who may read one exact key may not list, but may ask for the range of that key.
+    if (to === `${from}\0`) return Scope.ofKey(moment, from);
+    moment.require('range', from, to, 'VALUES');
+    return new Scope(moment, storedRange(moment.database, from, to));
+  }
+
+  /** Parses a revision whose state is kept. */
+  revision(text: string): number {
+    return this.checked(numberOf('a revision', text, 0));
+  }
+
+  checked(revision: number): number {
+    if (revision < this.floor) throw compacted(`this history begins at revision ${this.floor}`);
+    if (revision > this.newest) throw compacted(`this cluster has only reached revision ${this.newest}`);
+    const gap = this.reader.gapAfter(revision);
+    if (gap && gap.last < revision) throw lostIn(gap.last, gap.next);
+    return revision;
+  }
+}
+
+export const lostIn = (last: number, next: number): Failure =>
+  compacted(`a restore has lost the changes after revision ${last}; the history continues at ${next}`);
