@@ -1,12 +1,15 @@
 /** `db.history`: the earlier states of the keys under declared prefixes. */
 import { isDate } from 'node:util/types';
+import { MAX_CACHE_PREFIX_BYTES, MAX_LIMIT_BYTES } from '../../protocol/cluster.js';
 import type { CallOptions } from '../core/core.js';
-import { DistributedError } from '../core/errors.js';
-import { argumentError, checkInteger, checkOptions, checkString } from '../db/arguments.js';
+import { DistributedError, hasCode } from '../core/errors.js';
+import { argumentError, checkInteger, checkOptions, checkString, maxTtlMs } from '../db/arguments.js';
 import type { Scope } from '../db/codecs.js';
 import { prefixRange } from '../db/keys.js';
+import { askLeader } from './declaring.js';
 import {
   changePages,
+  declarations,
   diffPages,
   type KeyRange,
   type Read,
@@ -69,6 +72,28 @@ export interface DiffOptions extends CallOptions {
 export interface RevertOptions extends CallOptions {
   /** Rejects with the code `conflict` if one of the keys has changed after this revision, the `until` of a diff. */
   readonly ifUnchanged?: number;
+}
+
+/** The limits of a history. Beyond either, its oldest changes are deleted. */
+export interface HistoryOptions extends CallOptions {
+  /** How long a change is kept. Default: no limit. */
+  readonly keepMs?: number | undefined;
+  /** Default: 256 MiB, or a quarter of the memory limit if that is less. */
+  readonly maxBytes?: number | undefined;
+}
+
+/** A prefix that is declared to keep its history. */
+export interface HistoryPrefix {
+  readonly database: number;
+  /** The whole prefix, including that of a space. */
+  readonly prefix: string;
+  readonly keepMs: number | undefined;
+  readonly maxBytes: number;
+  readonly bytes: number;
+  /** The oldest revision that can be read. */
+  readonly floor: number;
+  /** The date of the oldest change that is kept. */
+  readonly oldestDate: Date | undefined;
 }
 
 function checkMoment(name: string, value: unknown): Moment {
@@ -172,6 +197,58 @@ export class History<T> {
       this.#scope.core.write(revertCommand(range, revision, ifUnchanged), options).then(Number);
     // A revision is sent at once, so that the write keeps its place among the client's calls.
     return typeof checkMoment('to', to) === 'number' ? write(Number(to)) : revisionAt(read, range.from, to).then(write);
+  }
+
+  /** Begins to keep the changes under `prefix`, or sets the limits of its history. Needs `@admin`. */
+  add(prefix: string, options: HistoryOptions = {}): Promise<void> {
+    checkOptions('history.add', options, 'keepMs', 'maxBytes');
+    const { keepMs, maxBytes } = options;
+    const limits = {
+      ...(keepMs !== undefined && { keepMs: checkInteger('keepMs', keepMs, 1, maxTtlMs) }),
+      ...(maxBytes !== undefined && { maxBytes: checkInteger('maxBytes', maxBytes, 1, MAX_LIMIT_BYTES) }),
+    };
+    return askLeader(this.#scope.core, { ...this.#request(prefix), action: 'add', ...limits }, options);
+  }
+
+  /** Deletes the history of a declared prefix, and keeps no further changes. Needs `@admin`. */
+  remove(prefix: string, options: CallOptions = {}): Promise<void> {
+    checkOptions('history.remove', options);
+    return askLeader(this.#scope.core, { ...this.#request(prefix), action: 'remove' }, options);
+  }
+
+  /** Deletes the changes of a declared prefix up to a moment, which becomes the oldest that can be read. */
+  trim(prefix: string, upTo: Moment, options: CallOptions = {}): Promise<void> {
+    const read = this.#reader('trim', options);
+    const request = this.#request(prefix);
+    return revisionAt(read, this.#scope.prefix + prefix, checkMoment('upTo', upTo)).then(
+      (before) => askLeader(this.#scope.core, { ...request, action: 'trim', before }, options),
+      // Nothing is as old as that date.
+      (error) => (hasCode(error, 'compacted') ? undefined : Promise.reject(error)),
+    );
+  }
+
+  /** The declared prefixes of all databases, if the user may read some of their keys. */
+  prefixes(options?: CallOptions): Promise<HistoryPrefix[]> {
+    return declarations(this.#reader('prefixes', options)).then((list) =>
+      list.map(({ prefix, keepMs, oldestDate, ...others }) => ({
+        ...others,
+        prefix: prefix.toString(),
+        keepMs: keepMs || undefined,
+        oldestDate: oldestDate === null ? undefined : new Date(oldestDate),
+      })),
+    );
+  }
+
+  #request(prefix: string) {
+    const { database } = this.#scope.core;
+    const bytes = Buffer.from(this.#scope.prefix + checkString('prefix', prefix));
+    if (bytes.length > MAX_CACHE_PREFIX_BYTES)
+      throw new TypeError(`the prefix of a history must have at most ${MAX_CACHE_PREFIX_BYTES} bytes`);
+    return {
+      request: 'history' as const,
+      ...(bytes.length > 0 && { prefix: bytes.toString('base64') }),
+      ...(database !== 0 && { database }),
+    };
   }
 
   #reader(method: string, options: CallOptions | undefined, ...optionNames: string[]): Read {
