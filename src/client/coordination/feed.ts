@@ -34,6 +34,8 @@ export interface Change {
   readonly type: 'set' | 'modify' | 'delete' | 'expire' | 'flush';
   readonly key: string;
   readonly value: Buffer | undefined;
+  /** The string that the change replaced. Only changes from a history have it. */
+  readonly previous?: Buffer | undefined;
   readonly revision: number;
 }
 

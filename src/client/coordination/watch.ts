@@ -9,6 +9,8 @@ import { endlessIterator } from './wait.js';
 export interface WatchOptions {
   /** Leaves out the present state, and begins with the changes after this revision. */
   readonly after?: number | undefined;
+  /** Gives each change the value that it replaced. The prefix needs a history. */
+  readonly previous?: boolean | undefined;
   /** Skips a value that cannot be decoded, with a warning, instead of ending the iteration with `bad-value`. */
   readonly skipInvalid?: boolean | undefined;
   /** Ends the iteration with the code `cancelled`. */
@@ -25,6 +27,8 @@ export type WatchEvent<T> = {
   readonly revision: number;
   /** Whether this is the last event of a snapshot or transaction. Only then can a watch resume from `revision`. */
   readonly isLast: boolean;
+  /** With the option `previous`: the value that this change replaced, if there was one and it is kept. */
+  readonly previous?: T;
 } & (
   | { readonly type: 'set'; readonly key: string; readonly value: T }
   | { readonly type: 'delete' | 'expire'; readonly key: string; readonly value: undefined }
@@ -38,7 +42,8 @@ export function watch<T, In>(
   options: WatchOptions = {},
 ): AsyncIterableIterator<WatchEvent<T>> {
   const fullPrefix = scope.prefix + checkString('prefix', prefix);
-  checkOptions('watch', options, 'after', 'skipInvalid');
+  checkOptions('watch', options, 'after', 'previous', 'skipInvalid');
+  const needsPrevious = isSet('previous', options.previous);
   const skipsInvalid = isSet('skipInvalid', options.skipInvalid);
   const isSkipped = ({ type, key, value }: Change): boolean =>
     isLockKey(key) || (skipsInvalid && type === 'set' && !decodeOrSkip(scope, value!, key, true));
@@ -46,7 +51,7 @@ export function watch<T, In>(
   if (after !== undefined) checkInteger('after', after, 0);
   return endlessIterator(scope.core, options, async function* (wait) {
     let isInitialSnapshot = after === undefined;
-    for await (const update of follow(scope.core, fullPrefix, wait, { after, triesAllNodes: true })) {
+    for await (const update of follow(scope.core, fullPrefix, wait, { after, triesAllNodes: true, needsPrevious })) {
       const changes = update.changes.filter((change) => !isSkipped(change));
       if (update.isState) changes.sort((a, b) => a.revision - b.revision);
       // If keys follow, the reset has revision 0: a watch resumed from the snapshot's revision would miss them.
@@ -55,7 +60,11 @@ export function watch<T, In>(
       isInitialSnapshot = false;
       for (const [i, change] of changes.entries()) {
         const next = changes[i + 1];
-        yield eventOf(scope, change, next === undefined || (!update.isState && next.revision !== change.revision));
+        const isLast = next === undefined || (!update.isState && next.revision !== change.revision);
+        const previous =
+          needsPrevious && change.previous && decodeOrSkip(scope, change.previous, change.key, skipsInvalid);
+        const event = eventOf(scope, change, isLast);
+        yield previous ? { ...event, previous: previous.value } : event;
       }
     }
   });
