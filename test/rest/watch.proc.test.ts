@@ -93,6 +93,34 @@ it('begins again after an id of another cluster, of 0.13 or of a reset, or one w
   }
 });
 
+it('continues from a history with the events and ids of the ring, and begins again once that is trimmed', async () => {
+  const { url, db } = await started();
+  await db.history.add('p/');
+  const live = await watch(`${url}/watch/p/`);
+  const lastId = { 'last-event-id': (await live.reaches(isReady)).id! };
+  // This transaction takes several pages of the history.
+  const keys = Array.from({ length: 250 }, (_, n) => `p/${`${n}`.padStart(3, '0')}`);
+  await keys.reduce((all, key) => all.set(key, 'é'), db.atomic()).commit();
+  await db.withLock('p/lock', () => db.expire('p/000', { ttlMs: 50 }));
+  await live.reaches(({ type }) => type === 'expire');
+  await db.hset('p/hash', { a: '1' });
+  await db.set('p/long', 'x'.repeat(1_500_000));
+  await db.set('p/long', 'x'.repeat(3_000_000));
+  await db.delete('p/001');
+  await live.reaches(({ type }) => type === 'delete');
+  for (let n = 0; n < 40; n++) await db.set('noise', 'x'.repeat(1_000_000));
+  const resumed = await watch(`${url}/watch/p/`, lastId);
+  await resumed.reaches(({ type }) => type === 'delete');
+  await db.set('p/last', '1');
+  const [last] = await Promise.all([live, resumed].map((stream) => stream.reaches(({ key }) => key === 'p/last')));
+  const changesOf = ({ events }: typeof live) => events.filter(({ type }) => type);
+  expect(changesOf(resumed)).toEqual(changesOf(live).slice(2));
+  await db.history.trim('p/', last!.revision!);
+  const trimmed = await watch(`${url}/watch/p/`, lastId);
+  await trimmed.reaches(isReady);
+  expect(trimmed.events[0]!.type).toBe('reset');
+});
+
 it('keeps bytes that are not UTF-8, and names strings that are too large', async () => {
   const { url, db } = await started();
   await db.command('SET', Buffer.of(0xff, 0xff, 1), Buffer.of(0xc3));
