@@ -25,7 +25,7 @@ async function exchange(core: Core, address: Address, request: HistoryRequest, {
   return line?.startsWith('{') ? parseReply(line) : undefined;
 }
 
-/** Repeats a request until the leader has done or refused it. A repeated `remove` may find its work done, and fail. */
+/** Repeats a request until the leader has done or refused it. Each action is idempotent. */
 export function askLeader(core: Core, request: HistoryRequest, { signal, timeoutMs = core.timeoutMs }: CallOptions) {
   const wait = new Wait(core, { signal, timeoutMs }, () => unreachable(core, 'the change is not confirmed'));
   const channel = core.channel();

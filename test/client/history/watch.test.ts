@@ -76,8 +76,10 @@ describe('where the ring has run out', () => {
       expect(await firstEvents(db, 'p/')).toEqual(['reset …', 'set p/a 2']);
     }, tinyRing));
 
-  it.each([false, true])('a watch (previous: %s) misses nothing through restarts from snapshots', (previous) =>
-    withHistory(
+  it.each([false, true])('a watch (previous: %s) misses nothing through restarts from snapshots', (previous) => {
+    const lines: string[] = [];
+    const log = (_ms: number, node: number, _level: string, text: string) => void lines.push(`${node} ${text}`);
+    return withHistory(
       async (db, cluster) => {
         const after = await write(db, { 'p/n': '0' });
         const reader = tapped(cluster);
@@ -95,9 +97,12 @@ describe('where the ring has run out', () => {
         const expected = Array.from({ length: count }, (_, n) => `set p/n ${previous ? `${n} > ` : ''}${n + 1}`);
         expect(brief(items)).toEqual(expected);
         expect(reader.sent('HISTORY')).toBeGreaterThanOrEqual(4);
+        for (const line of ['1 took a snapshot', '2 took a snapshot', '3 took a snapshot', 'gets the snapshot'])
+          expect(lines.join()).toContain(line);
       },
-      { nodes: 3, options: { ...tinyRing.options, snapshotLogBytes: 65_536 } },
-    ));
+      { nodes: 3, log, options: { ...tinyRing.options, snapshotLogBytes: 65_536 } },
+    );
+  });
 });
 
 describe('a watch with previous', () => {
