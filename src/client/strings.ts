@@ -6,6 +6,8 @@
  * In binary data such as an image, that is half of the bytes. So both directions work byte by byte and never through a
  * JavaScript string. For such values a string would take tens of times as long, and block the caller's event loop.
  */
+import { isUtf8 } from 'node:buffer';
+
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const NEWLINE = 0x0a;
@@ -279,3 +281,9 @@ function unitAt(line: Buffer, at: number): number | undefined {
   const digits = /^\\u([0-9a-f]{4})$/i.exec(line.toString('latin1', at, at + 6))?.[1];
   return digits === undefined ? undefined : Number.parseInt(digits, 16);
 }
+
+/** Decodes valid UTF-8 as text. Otherwise maps each byte above 0x7f to a lone surrogate. */
+export const textOf = (bytes: Buffer): string =>
+  isUtf8(bytes)
+    ? bytes.toString()
+    : bytes.toString('latin1').replace(/[\x80-\xff]/g, (byte) => String.fromCharCode(0xdc00 + byte.charCodeAt(0)));
