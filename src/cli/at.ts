@@ -28,7 +28,7 @@ export interface AtFlags {
  * The kind of command. An `administrator` prefers to log in through a local data directory; a `client` does so only
  * when it must.
  */
-type Role = 'client' | 'administrator';
+export type Role = 'client' | 'administrator';
 
 interface Target {
   readonly nodes: readonly Address[];

@@ -12,3 +12,9 @@ export function parseDuration(text: string): number {
 }
 
 export const hasUnit = (text: string): boolean => /[a-z]$/.test(text);
+
+/** Formats a duration in the largest unit up to days that divides it. */
+export function formatDuration(ms: number): string {
+  const unit = (['d', 'h', 'm', 's'] as const).find((one) => ms % msByUnit[one] === 0) ?? 'ms';
+  return `${ms / msByUnit[unit]}${unit}`;
+}

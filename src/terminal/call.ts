@@ -77,10 +77,10 @@ const quoted = (word: string): string => (/^[\w./:,\\@+-]+$/.test(word) ? word :
 
 /** Matches the program name where it starts a command: before a flag, a subcommand or a help column. */
 const command =
-  /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|compare|del|du|export|get|help|import|list|lock|recover|set|status|table|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
+  /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|compare|del|du|export|get|help|history|import|list|lock|recover|set|status|table|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
 
 const clusterCommand =
-  /\bdistributed (?:cache add|cluster (?:add|databases enable|memory-limit|remove|status|transfer))\b(?! --at )/g;
+  /\bdistributed (?:cache add|history revert|cluster (?:add|databases enable|memory-limit|remove|status|transfer))\b(?! --at )/g;
 
 /** Rewrites the commands in a text with the user's invocation and `--at`, so that they can be pasted. */
 export const withInvocation = (text: string): string =>

@@ -24,6 +24,18 @@ describe("the CLI's display of a reply", () => {
     ['XREADGROUP', '{"s":[["1-0",null]]}', 's\n  1) 1) "1-0"\n     2) (nil)'],
     ['RANGE', '{"revision":4,"keys":["a"],"next":"b"}', 'key\na\nrevision 4; next: "b"'],
     ['RANGE', '{"revision":4,"entries":[],"next":null}', '(empty)\nrevision 4'],
+    [
+      'HISTORY KEY k',
+      '{"floor":2,"versions":[{"revision":9,"date":60500,"author":null,"key":"k","value":["hash"]}],"next":9}',
+      'revision  time UTC             author  value\n       9  1970-01-01 00:01:00   (nil)  (hash, not kept)\nfloor: 2; next: 9',
+    ],
+    ['HISTORY KEY k', '{"floor":2,"versions":[],"next":null}', '(empty)\nfloor: 2; next: (nil)'],
+    [
+      'HISTORY RANGE a b 4',
+      '{"revision":4,"entries":[["a","x",3]],"next":"b"}',
+      'key  value  revision\na    x             3\nrevision: 4; next: b',
+    ],
+    ['HISTORY LIST', '[{"prefix":"a/","oldestDate":null}]', 'prefix  oldest UTC\na/           (nil)'],
     ['INFO', '"# Server\\r\\na:1\\r\\n"', '# Server\na:1'],
     ['GET', JSON.stringify('{"2":1.50,"1":[ ]}'), '{\n  "2": 1.50,\n  "1": []\n}'],
     ['GET', JSON.stringify('{"a":'), '"{\\"a\\":"'],

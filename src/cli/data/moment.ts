@@ -1,11 +1,13 @@
-/** Parses the dates and periods of continuous backups. */
+/** Parses the dates and periods of continuous backups and of history. */
 import { InvalidArgumentError } from 'commander';
+import type { Moment } from '../../client/history/history.js';
 import { hasUnit, msByUnit, parseDuration } from '../duration.js';
 
 /** A longer period could reach back beyond the range of a `Date`. */
 const maxPeriodMs = 10_000 * msByUnit.w;
 const datePattern = /^(?:(\d{4}-\d\d-\d\d)(?:[T ]|$))?(?:(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?)? ?(.*)$/i;
 const zonePattern = /^(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?)$/i;
+const momentForm = 'a date such as 2030-01-31T14:04Z, or 10m for ten minutes ago';
 
 function parsePeriod(text: string): number | undefined {
   const ms = Math.round(parseDuration(text));
@@ -25,12 +27,22 @@ export function period(text: string): number {
 /** Parses `2030-01-31T14:04Z`, `14:04Z` (within the last 24 hours) or `10m` (ago) into Unix milliseconds. */
 export const moment = (text: string): number => momentAt(text, Date.now());
 
-export function momentAt(input: string, nowMs: number): number {
+export const whenForm = 'a revision, a date such as 2030-01-31T14:04Z, or a period such as "2h ago"';
+
+/** Parses a revision, or else a moment that has passed. */
+export function when(text: string): Moment {
+  if (/^\d{1,15}$/.test(text.trim())) return Number(text);
+  const ms = momentAt(text, Date.now(), whenForm);
+  if (ms > Date.now()) throw new InvalidArgumentError(`It lies in the future; it is ${new Date().toISOString()} now.`);
+  return new Date(ms);
+}
+
+export function momentAt(input: string, nowMs: number, form = momentForm): number {
   const text = input.trim();
   const agoMs = parsePeriod(text.replace(/ ago$/, ''));
   if (agoMs !== undefined) return nowMs - agoMs;
   const [, day, time, seconds = '', zone = ''] = datePattern.exec(text) ?? [];
-  if (day === undefined && time === undefined) return parseTextualDate(text);
+  if (day === undefined && time === undefined) return parseTextualDate(text, form);
   // Reject am/pm here, because the time zone hint below would drop it and suggest the wrong time.
   if (/^[ap]\.?m\b/i.test(zone)) throw new InvalidArgumentError('It should use the 24-hour clock, as in 14:04Z.');
   const offset = offsetOf(zone, `${day ? `${day}T` : ''}${time ?? '00:00'}${seconds}`);
@@ -55,11 +67,10 @@ function offsetOf(zone: string, localDateText: string): number {
 }
 
 /** Parses the date formats of `date -u`, `date -R` and HTTP. */
-function parseTextualDate(text: string): number {
+function parseTextualDate(text: string, form: string): number {
   const isComplete = /^[a-z]{3},? .*\b\d{4}\b/i.test(text) && /\d:\d\d ([AP]M )?(UTC|GMT|[+-]\d{4})\b/.test(text);
   const ms = isComplete ? Date.parse(text) : Number.NaN;
-  if (Number.isNaN(ms))
-    throw new InvalidArgumentError('It should be a date such as 2030-01-31T14:04Z, or 10m for ten minutes ago.');
+  if (Number.isNaN(ms)) throw new InvalidArgumentError(`It should be ${form}.`);
   // A day beyond the end of its month would overflow into the next one.
   const [day] = /\b\d\d?\b/.exec(text)!;
   const inItsZone = new Date(Date.parse(text.replace(/(UTC|GMT)?[+-]\d{4}\b/, 'UTC')));

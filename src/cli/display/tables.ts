@@ -40,6 +40,7 @@ const headingsByCommand: readonly (readonly [CommandSet, readonly string[]])[] =
   [new CommandSet('range'), ['key']],
   [new CommandSet('range'), ['key', 'value']],
   [new CommandSet('range'), ['key', 'value', 'revision', 'ttl ms']],
+  [new CommandSet('history'), ['key', 'value', 'revision']],
   [new CommandSet('entry'), ['value', 'revision', 'ttl ms']],
   [new CommandSet('metrics'), ['up to', 'count']],
 ];
@@ -65,6 +66,7 @@ export function cellOf(json: Json): Cell {
 export function tableOfReply(command: string, subcommand: string, json: Json): Table | undefined {
   if (typeof json === 'string') return command === 'CLIENT' && subcommand === 'LIST' ? clientsTable(json) : undefined;
   if (isScalar(json) || isEmpty(json)) return undefined;
+  if (command === 'HISTORY') return historyTable(subcommand, json);
   if (json instanceof Map) {
     if (command === 'RANGE') return rangeTable(json);
     return command === 'HGETALL' ? tableOfList(command, [...json]) : undefined;
@@ -147,6 +149,31 @@ const optionalCell = (json: Json | undefined): Cell => (json && typeof json === 
 function timeOf(unixSeconds: Json): Cell {
   const time = new Date(1_000 * numberOf(unixSeconds)).toJSON()?.slice(0, 19) ?? '';
   return { text: time.replace(new Date().toJSON().slice(0, 11), '').replace('T', ' ') };
+}
+
+/** A date of HISTORY is in Unix ms, and a list stands for contents that are not kept. */
+function historyField(name: string, json: Json): [name: string, json: Json] {
+  if (name !== 'date' && name !== 'oldestDate') return [name, Array.isArray(json) ? `(${json}, not kept)` : json];
+  const ms = numberOf(json);
+  return [
+    name === 'date' ? 'time UTC' : 'oldest UTC',
+    Number.isNaN(ms) ? json : timeOf({ literal: `${ms / 1_000}` }).text,
+  ];
+}
+
+/** Tabulates the list in a reply of HISTORY. The other fields, such as the cursor, go into the footer. */
+function historyTable(subcommand: string, reply: Json[] | Fields): Table | undefined {
+  const fields = reply instanceof Map ? [...reply] : [];
+  const items = (Array.isArray(reply) ? reply : listOf(fields.find(([, json]) => !isScalar(json))?.[1])).map((item) => {
+    if (!(item instanceof Map)) return listOf(item).map((json) => historyField('', json)[1]);
+    const columns = [...item].filter(([name]) => name !== 'key' || subcommand !== 'KEY');
+    return new Map(columns.map(([name, json]) => historyField(name, json)));
+  });
+  const found = tableOfList('HISTORY', items);
+  const notes = fields
+    .filter(([, json]) => isScalar(json))
+    .map(([name, json]) => `${printable(name)}: ${cellOf(json).text}`);
+  return found && { ...found, footer: notes.join('; ') || undefined };
 }
 
 /** Slow log commands are truncated to this many characters, since their arguments may take 4 KiB. */

@@ -1,6 +1,7 @@
 /** Tab completion and argument hints, derived from the command table. */
 import { atomicClauses, type Command } from '../../protocol/commands.js';
 import { lineCommands } from '../../protocol/line-commands.js';
+import { historyFormOf, historyForms } from '../history/forms.js';
 import { familyNames, streamCommands } from './help.js';
 
 const clauses = [...atomicClauses.conditions, ...atomicClauses.effects];
@@ -44,12 +45,14 @@ export function complete(line: string): [word: string, found: Completions | 'key
   const [first = '', ...typedArgs] = wordsOf(line);
   const word = typedArgs.pop() ?? first;
   const name = line.trimStart() === first ? undefined : first.toUpperCase();
-  const usage = commandOf(first)?.usage ?? '';
-  const argumentKind = name === undefined ? 'other' : nextArgumentKind(name, usage, typedArgs);
+  const form = historyFormOf(first, typedArgs[0]);
+  const usage = (form ?? commandOf(first))?.usage ?? '';
+  const argumentKind = name === undefined ? 'other' : nextArgumentKind(name, usage, typedArgs.slice(form ? 1 : 0));
   let names: readonly string[] = [];
   if (name === undefined) names = commandNames;
   else if (name === 'HELP') names = typedArgs.length > 0 ? [] : [...commandNames, ...familyNames];
   else if (name === 'ATOMIC') names = clauseNames(typedArgs);
+  else if (name === 'HISTORY' && typedArgs.length === 0) names = historyForms.map(({ verb }) => verb);
   else if (word !== '' && argumentKind !== 'key') names = optionNames(usage);
   // The completion keeps the case that the user types in.
   const isLower = word !== '' && word === word.toLowerCase();
@@ -91,10 +94,12 @@ export function hint(line: string): string {
   const command = commandOf(words[0] ?? '');
   if (!command || command.usage === '' || text.includes('"')) return '';
   const endsWithSpace = /[ \t]$/.test(text);
+  const form = historyFormOf(words[0], words[1]);
+  if (form) words.shift();
   const typedArgCount = words.length - 1 - (endsWithSpace ? 1 : 0);
   if (typedArgCount >= command.max) return '';
   const typedArgs = new Set(words.slice(1).map((word) => word.toUpperCase()));
-  const missingArgs = usageWords(command.usage).filter((word, position) => {
+  const missingArgs = usageWords((form ?? command).usage).filter((word, position) => {
     const names = optionNames(word);
     return names.length === 0 ? position >= typedArgCount : !names.some((name) => typedArgs.has(name));
   });

@@ -4,6 +4,7 @@ import { lineCommands } from '../../protocol/line-commands.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { printable } from '../../terminal/report.js';
 import { hangingIndent, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
+import { historyForms } from '../history/forms.js';
 import { aliases } from './multi.js';
 import { argsOf, nameOf } from './typed.js';
 
@@ -49,7 +50,7 @@ const membersOf = (family: string): CommandSummary[] => [
 ];
 
 const footer =
-  'HELP SET explains a command, HELP hashes a family. Tab completes commands and keys, Ctrl-R searches the history, ' +
+  'HELP SET explains a command, HELP hashes a family. Tab completes commands and keys, Ctrl-R searches earlier lines, ' +
   'exit leaves, clear clears the screen.';
 
 const aboutTransactions = [
@@ -74,15 +75,18 @@ export function localHelp(words: readonly string[], view: View): string[] | unde
   if (/^(exit|clear|\?|)$/i.test(topic)) return overview(view);
   const stream = streamCommands.find(({ name }) => name === topic.toUpperCase());
   if (stream) return commandHelp([signature(stream), stream.summary], view);
+  if (/^history\b/i.test(topic)) return summaryLines(historyForms, view);
   const family = aliases.has(topic.toUpperCase()) ? 'transactions' : topic.toLowerCase();
   if (!familyNames.includes(family)) return undefined;
-  const commands = membersOf(family).flatMap((command) => [
+  const notes = family === 'transactions' ? aboutTransactions : [];
+  return [...summaryLines(membersOf(family), view), ...notes.flatMap((note) => ['', ...wrap(note, view.width)])];
+}
+
+const summaryLines = (commands: readonly CommandSummary[], view: View): string[] =>
+  commands.flatMap((command) => [
     ...signatureLines(signature(command), view),
     ...wrap(command.summary, view.width - 4).map((line) => `    ${line}`),
   ]);
-  const notes = family === 'transactions' ? aboutTransactions : [];
-  return [...commands, ...notes.flatMap((note) => ['', ...wrap(note, view.width)])];
-}
 
 /** Minimum terminal width for showing a family's commands beside its name rather than below it. */
 const minTwoColumns = 60;

@@ -5,6 +5,7 @@ import { exitOnErrorWith } from '../../terminal/report.js';
 import { addAt, dbFlag } from '../at.js';
 import { option, withChoices } from '../flag.js';
 import * as values from '../values.js';
+import { positive } from '../verbs/commands.js';
 import type { TableFlags } from './flags.js';
 import type * as actions from './run.js';
 
@@ -54,6 +55,9 @@ export function addTable(program: Command, finish: (code: number) => void): void
   );
   add('put <name> [json]', 'put', 'Adds or replaces a record.').addOption(definition()).addOption(rounded());
   add('delete <name> <id>', 'remove', 'Deletes a record.');
+  add('history <name> <id>', 'history', 'Prints the versions of a record, as distributed history show does.')
+    .addOption(option('--limit <n>', 'print at most this many versions', positive))
+    .addOption(json());
   add('verify <name>', 'verify', 'Compares the indexes with the records.')
     .option('--repair', 'correct the index entries')
     .option('--definition <module>', 'also check the schema of this module; with --repair, first build its indexes')

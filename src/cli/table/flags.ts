@@ -15,4 +15,5 @@ export interface TableFlags extends VerbFlags, Readonly<Partial<Record<Switch, t
   readonly rounded?: 'allow' | 'refuse' | undefined;
   readonly repeated?: 'first' | 'last';
   readonly by?: string;
+  readonly limit?: number;
 }

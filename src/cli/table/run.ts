@@ -10,6 +10,7 @@ import { describeIndex } from '../../client/tables/problems.js';
 import { CliError, printable, printNotice } from '../../terminal/report.js';
 import { pluralize, withProgress } from '../../transfer/streams.js';
 import { isConfirmed } from '../confirm.js';
+import { printVersions } from '../history/versions.js';
 import { isTerminal, print } from '../verbs/output.js';
 import { jsonLine } from './export.js';
 import type { TableFlags } from './flags.js';
@@ -59,6 +60,9 @@ export async function get(engine: Engine, { by }: TableFlags, name: string, key:
 export async function remove(engine: Engine, _: TableFlags, name: string, id: string): Promise<number> {
   return (await (await openTable(engine, name)).delete(id)) ? 0 : 1;
 }
+
+export const history = (engine: Engine, flags: TableFlags, name: string, id: string): Promise<number> =>
+  printVersions(engine, recordKey(name, id), flags);
 
 export async function verify(engine: Engine, flags: TableFlags, name: string): Promise<number> {
   const table = new DbTable(engine, await definitionFor(engine, flags, name));

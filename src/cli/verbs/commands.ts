@@ -2,7 +2,8 @@
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { exitOnErrorWith } from '../../terminal/report.js';
-import { addAt, dbFlag } from '../at.js';
+import { addAt, dbFlag, type Role } from '../at.js';
+import { when, whenForm } from '../data/moment.js';
 import { hasUnit, msByUnit } from '../duration.js';
 import { option } from '../flag.js';
 import * as values from '../values.js';
@@ -12,9 +13,9 @@ import type {
   ListFlags,
   LockFlags,
   LocksFlags,
+  ReadFlags,
   RegisterFlags,
   SetFlags,
-  VerbFlags,
   WatchFlags,
 } from './flags.js';
 
@@ -26,8 +27,8 @@ const errorCode = 3;
 const lockErrorCode = 125;
 const rawHelp = 'write the keys of a table as they are, which can break its indexes';
 const dayMs = msByUnit.d;
-const revision = values.integer(0, Number.MAX_SAFE_INTEGER);
-const positive = values.integer(1, Number.MAX_SAFE_INTEGER);
+export const revision = values.integer(0, Number.MAX_SAFE_INTEGER);
+export const positive = values.integer(1, Number.MAX_SAFE_INTEGER);
 
 /** A duration parser that requires a unit. A bare number would be ms, but Redis and `flock` users mean seconds. */
 const durationWithUnit =
@@ -41,13 +42,19 @@ const help = (examples: readonly string[], text: string): string =>
   `\nExamples:\n${examples.map((line) => `  ${line}\n`).join('')}\n${text}`;
 const exitCodes = (exitCode1Text: string): string => `Exit codes: 0 done; ${exitCode1Text}2 wrong usage; 3 error.`;
 
+const asOfFlag = () => option('--as-of <when>', `read from the history, at ${whenForm}`, when);
+
+/** Adds a command with the flags that all verbs share. */
+export function addVerb(parent: Command, name: string, role: Role, errorExitCode = errorCode): Command {
+  const timeout = option('--timeout <time>', 'how long a request may take', values.duration(10, 3_600_000));
+  // Register this hook first, so that errors in the hooks of `addAt` also exit with `errorExitCode`.
+  const command = parent.command(name).hook('preAction', () => exitOnErrorWith(errorExitCode));
+  return addAt(command, role).addOption(dbFlag()).addOption(timeout.default(10_000, '10s'));
+}
+
 export function addVerbs(program: Command, finish: Finish): void {
-  const verb = (name: string, summary: string, errorExitCode = errorCode): Command => {
-    const timeout = option('--timeout <time>', 'how long a request may take', values.duration(10, 3_600_000));
-    // Register this hook first, so that errors in the hooks of `addAt` also exit with `errorExitCode`.
-    const command = program.command(name).hook('preAction', () => exitOnErrorWith(errorExitCode));
-    return addAt(command.summary(summary), 'client').addOption(dbFlag()).addOption(timeout.default(10_000, '10s'));
-  };
+  const verb = (name: string, summary: string, errorExitCode?: number): Command =>
+    addVerb(program, name, 'client', errorExitCode).summary(summary);
   addGet(verb('get', 'print the value of a key'), finish);
   addSet(verb('set', 'set a key'), finish);
   addDel(verb('del', 'delete keys'), finish);
@@ -64,9 +71,10 @@ function addGet(command: Command, finish: Finish): void {
   command
     .description('Prints the value of a key. A pipe or file gets exactly its bytes, without a newline.')
     .argument('<key>')
+    .addOption(asOfFlag())
     .option('--json', 'print {"key":…,"value":…,"revision":…}')
     .addHelpText('after', help(examples, exitCodes('1 no such key; ')))
-    .action(async (key: string, flags: VerbFlags) => finish(await (await import('./keys.js')).runGet(key, flags)));
+    .action(async (key: string, flags: ReadFlags) => finish(await (await import('./keys.js')).runGet(key, flags)));
 }
 
 function addSet(command: Command, finish: Finish): void {
@@ -122,6 +130,7 @@ function addList(command: Command, finish: Finish): void {
     .option('--values', 'also print a tab and the value; leaves out collections')
     .addOption(option('--limit <n>', 'print at most this many keys', positive))
     .addOption(option('-0, --null', 'print exact bytes, and a zero byte after each key and value').conflicts('json'))
+    .addOption(asOfFlag())
     .option('--json', 'print {"key":…} on each line')
     .addHelpText('after', help(examples, exitCodes('')))
     .action(async (prefix: string | undefined, flags: ListFlags) =>

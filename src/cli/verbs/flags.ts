@@ -1,9 +1,14 @@
 /** The parsed flags of the commands in commands.ts. */
+import type { Moment } from '../../client/history/history.js';
 import type { AtFlags } from '../at.js';
 
 export interface VerbFlags extends AtFlags {
   readonly timeout: number;
   readonly json?: true;
+}
+
+export interface ReadFlags extends VerbFlags {
+  readonly asOf?: Moment;
 }
 
 export interface SetFlags extends VerbFlags {
@@ -19,7 +24,7 @@ export interface DelFlags extends VerbFlags {
   readonly raw?: true;
 }
 
-export interface ListFlags extends VerbFlags {
+export interface ListFlags extends ReadFlags {
   readonly values?: true;
   readonly null?: true;
   readonly limit?: number;

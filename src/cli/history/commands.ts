@@ -1,0 +1,111 @@
+/** The command lines of `distributed history …`. */
+import { type Command, InvalidArgumentError } from 'commander';
+import { MIB } from '../../base/sizes.js';
+import { cachePrefixForm, isCachePrefix, MAX_LIMIT_BYTES } from '../../protocol/cluster.js';
+import { period, when, whenForm } from '../data/moment.js';
+import { option } from '../flag.js';
+import * as values from '../values.js';
+import { addVerb, positive, revision } from '../verbs/commands.js';
+import type { HistoryFlags } from './flags.js';
+
+const help = `
+WHEN is ${whenForm}.
+
+Examples:
+  distributed history add config/ --keep 90d
+  distributed history show config/checkout
+  distributed history diff config/ "2h ago"
+  distributed history revert config/ "2h ago"
+  distributed get config/checkout --as-of 2030-01-31T14:04Z
+
+Exit codes: 0 done; 1 the key has no version, you declined, or a key has changed since the diff;
+2 wrong usage; 3 error.`;
+
+const keep = (text: string): number => (text === 'forever' ? 0 : period(text));
+
+/** Reads `PREFIX|--all`, and between `min` and `max` moments after it. */
+function operandsOf(command: Command, min: number, max: number) {
+  const args = [...command.args];
+  const { all } = command.opts<HistoryFlags>();
+  const prefix = all ? '' : args.shift();
+  if (prefix === undefined || args.length < min || args.length > max)
+    command.error(`error: history ${command.name()} takes ${command.usage().replace('[options] ', '')}`);
+  // An unset shell variable must not stand for the whole database.
+  if (prefix === '' && !all) command.error('error: the prefix is empty; for all keys of the database, pass --all');
+  const moments = args.map((text) => {
+    try {
+      return when(text);
+    } catch (error) {
+      if (!(error instanceof InvalidArgumentError)) throw error;
+      return command.error(`error: '${text}' is invalid. ${error.message}`);
+    }
+  });
+  return { prefix, moments };
+}
+
+export function addHistory(program: Command, finish: (code: number) => void): void {
+  const history = program
+    .command('history')
+    .summary('see who changed a key, and put it back')
+    .description('Keeps the changes of the keys with a prefix, shows them, and reverts them.')
+    .addHelpText('after', help);
+  const subcommand = (name: string, description: string, role: 'client' | 'administrator'): Command =>
+    addVerb(history, name, role).description(description).option('--json', 'print JSON').addHelpText('after', help);
+  const onPrefix = (command: Command, moments = ''): Command =>
+    command
+      .usage(`[options] <prefix>|--all ${moments}`.trim())
+      .argument('[prefix]', 'the key prefix')
+      .option('--all', 'instead of a prefix, all keys of the database')
+      .allowExcessArguments();
+  const declaration = (name: 'add' | 'remove' | 'trim', description: string): Command =>
+    onPrefix(subcommand(name, description, 'administrator')).action(
+      async (_, flags: HistoryFlags, command: Command) => {
+        const { prefix } = operandsOf(command, 0, 0);
+        if (!flags.all && !isCachePrefix(prefix)) command.error(`error: the prefix should be ${cachePrefixForm}`);
+        finish(await (await import('./declarations.js'))[name](prefix, flags));
+      },
+    );
+  const yes = () => option('--yes', 'do not ask for confirmation');
+
+  declaration('add', 'Keeps every change under a prefix from now on, or changes the limits that you pass.')
+    .addOption(option('--keep <time>', 'forget older changes, such as 90d (default: forever)', keep))
+    .addOption(
+      option(
+        '--size <size>',
+        'forget the oldest changes beyond this (default: 256MiB, or a quarter of the memory limit if less)',
+        values.size(MIB, MAX_LIMIT_BYTES),
+      ),
+    );
+  declaration('remove', 'Ends the history of a prefix, and erases it. The keys stay.').addOption(yes());
+  subcommand('list', 'Shows the prefixes that have a history, in all databases or that of --db.', 'client').action(
+    async (flags: HistoryFlags) => finish(await (await import('./declarations.js')).list(flags)),
+  );
+  declaration('trim', 'Erases the changes up to a moment, and the values that they replaced.')
+    .addOption(option('--before <when>', 'the oldest moment that stays readable', when).makeOptionMandatory())
+    .addOption(yes());
+  subcommand(
+    'show',
+    'Prints revision, date, author, change and value of each version of a key, newest first.',
+    'client',
+  )
+    .argument('<key>')
+    .addOption(option('--limit <n>', 'print at most this many versions', positive))
+    .action(async (key: string, flags: HistoryFlags) => finish(await (await import('./versions.js')).show(key, flags)));
+  onPrefix(
+    subcommand('diff', 'Prints the keys that have changed since WHEN, or between two WHENs.', 'client'),
+    '<when> [when]',
+  ).action(async (_, flags: HistoryFlags, command: Command) => {
+    const { prefix, moments } = operandsOf(command, 1, 2);
+    finish(await (await import('./diff.js')).diff(prefix, moments[0]!, moments[1], flags));
+  });
+  onPrefix(
+    subcommand('revert', 'Shows its plan, asks, and puts the keys back to WHEN in one atomic change.', 'client'),
+    '<when>',
+  )
+    .addOption(yes())
+    .addOption(option('--if-unchanged <revision>', 'fail if a key has changed after this revision', revision))
+    .action(async (_, flags: HistoryFlags, command: Command) => {
+      const { prefix, moments } = operandsOf(command, 1, 1);
+      finish(await (await import('./diff.js')).revert(prefix, moments[0]!, flags));
+    });
+}
