@@ -237,6 +237,55 @@ export interface TableCheck {
   readonly invalid: readonly string[];
 }
 
+// ── History ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+/** An item of HISTORY LIST. */
+export interface DeclaredHistory {
+  readonly database: number;
+  readonly prefix: Bytes;
+  /** 0 if there is no age limit. */
+  readonly keepMs: number;
+  readonly maxBytes: number;
+  readonly bytes: number;
+  readonly oldestDate: number | null;
+}
+
+/** Up to 4,096 characters of a string, the type of contents that are not kept, or null for an absent key. */
+export type KeptValue = { readonly text: Bytes; readonly isCut: boolean } | { readonly type: string } | null;
+
+/** When a key changed, and by whom. An expiry has no author. */
+export interface Stamp {
+  readonly revision: number;
+  readonly date: number;
+  readonly author: Bytes | null;
+}
+
+export interface Transition extends Stamp {
+  readonly key: Bytes;
+  readonly previous: KeptValue;
+  readonly value: KeptValue;
+}
+
+export interface VersionPage {
+  /** Every change after this revision is kept. */
+  readonly floor: number;
+  readonly versions: readonly (Transition & { readonly type: string })[];
+  readonly next: number | null;
+}
+
+export type RevertAction = 'set' | 'delete' | 'skip' | 'refuse';
+
+/** The keys that differ between the revisions `since` and `revision`. */
+export interface Diff {
+  readonly since: number;
+  readonly revision: number;
+  /** The first 200 of `total`. */
+  readonly entries: readonly (Transition & { readonly revert: RevertAction })[];
+  readonly total: number;
+  /** How many of all these keys a revert would treat in each way. */
+  readonly plan: Readonly<Record<RevertAction, number>>;
+}
+
 // ── Locks ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 export interface LockAttempt {
@@ -542,6 +591,14 @@ export interface Requests {
     request: { table: string; repair: boolean; job: string };
     reply: TableCheck & { isComplete: boolean };
   };
+  /** The declared prefixes of all databases. */
+  histories: { request: Done; reply: { histories: readonly DeclaredHistory[] } };
+  /** Up to 20 versions, newest first. `before` is the `next` of the page before. Null if the key has no history. */
+  versions: { request: { key: Bytes; before?: number }; reply: { page: VersionPage | null } };
+  /** `since` is a revision, a date or a period, as the user has typed it. */
+  diff: { request: { prefix: Bytes; since: string }; reply: Diff };
+  /** Takes the revisions of a diff. Fails with `conflict` if a key has changed after `revision`. */
+  revert: { request: { prefix: Bytes; since: number; revision: number }; reply: { changed: number } };
   /** Selects the prefix for a tab's `changes` events, or none if null. Must be repeated after each `hello`. */
   watch: { request: { tab: string; prefix: Bytes | null }; reply: Done };
   /**

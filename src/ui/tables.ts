@@ -1,9 +1,6 @@
 /** The requests of the Tables view. They use the client library, so every write maintains the catalog's indexes. */
 import { firstRoundedNumber } from '../base/json-numbers.js';
-import { Connection } from '../client/connection.js';
-import { Engine } from '../client/core/engine.js';
-import { DistributedError, hasCode, replyOf } from '../client/core/errors.js';
-import { realPlatform } from '../client/core/real-platform.js';
+import { hasCode } from '../client/core/errors.js';
 import type { Target } from '../client/db/keys.js';
 import type { Access } from '../client/tables/access.js';
 import { openTable } from '../client/tables/db-table.js';
@@ -17,9 +14,10 @@ import { encode } from '../client/tables/schema/records.js';
 import { selectPage } from '../client/tables/selection.js';
 import { change } from '../client/tables/write.js';
 import type { Cell, RecordEdit, RecordQuery, Requests, TableCheck } from './api.js';
+import type { Engines } from './engines.js';
 import type { Link } from './link.js';
 import { PolledJobs } from './polled-jobs.js';
-import { errorOf, messageOf, UiError, unknownOutcomeError } from './problem.js';
+import { messageOf, UiError } from './problem.js';
 
 const maxNames = 500;
 const pageRecords = 50;
@@ -31,14 +29,17 @@ const orphanedClaim =
 type Reply<Name extends keyof Requests> = Promise<Requests[Name]['reply']>;
 
 export class Tables {
-  /** By database. */
-  readonly #engines = new Map<number, Engine>();
+  readonly #engines: Engines;
   readonly #searches = new PolledJobs<{ names: readonly string[]; isCut: boolean }>();
   readonly #checks = new PolledJobs<TableCheck>();
 
+  constructor(engines: Engines) {
+    this.#engines = engines;
+  }
+
   list(link: Link, prefix: string, job: string): Reply<'tables'> {
     return this.#searches.poll(job, { names: [], isCut: false }, (report, signal) =>
-      this.#use(link, async (engine) => {
+      this.#engines.use(link, async (engine) => {
         const target: Target = { read: (args) => engine.read(args, { signal }), write: (args) => engine.write(args) };
         const names: string[] = [];
         for await (const name of tableNames(target, prefix)) {
@@ -51,7 +52,7 @@ export class Tables {
   }
 
   describe(link: Link, name: string): Reply<'table'> {
-    return this.#use(link, async (engine) => {
+    return this.#engines.use(link, async (engine) => {
       const stored = await storedIndexes(engine, name);
       return {
         count: await link.read<number>('COUNT', recordKey(name)),
@@ -62,7 +63,7 @@ export class Tables {
   }
 
   page(link: Link, name: string, { index, ...options }: RecordQuery): Reply<'records'> {
-    return this.#use(link, async (engine) => {
+    return this.#engines.use(link, async (engine) => {
       const table = definitionOf(name, await storedIndexes(engine, name));
       const what = selectPage('page', table, index, { ...options, limit: pageRecords });
       if (!what) throw new UiError('invalid', 'The cursor is not one of this index.');
@@ -82,7 +83,7 @@ export class Tables {
   }
 
   write(link: Link, name: string, edit: RecordEdit): Reply<'writeRecord'> {
-    return this.#use(link, async (engine) => {
+    return this.#engines.use(link, async (engine) => {
       const table = definitionOf(name, await storedIndexes(engine, name));
       const record = edit.text === undefined ? undefined : parseRecord(edit.text);
       const ttlMs = record && takeTtl(record, Date.now());
@@ -117,33 +118,11 @@ export class Tables {
   verify(link: Link, name: string, repair: boolean, job: string): Reply<'verifyTable'> {
     const clean = { records: 0, missing: 0, extra: 0, invalid: [] };
     return this.#checks.poll(job, clean, (report, signal) =>
-      this.#use(link, async (engine) => {
+      this.#engines.use(link, async (engine) => {
         const table = await openTable(engine, name);
         report(await table.verify({ repair, signal, onProgress: ({ records }) => report({ ...clean, records }) }));
       }),
     );
-  }
-
-  close(): void {
-    for (const engine of this.#engines.values())
-      engine.end(new DistributedError('closed', 'the server of the page has stopped'));
-  }
-
-  async #use<R>({ address }: Link, work: (engine: Engine) => Promise<R>): Promise<R> {
-    const { database = 0 } = address;
-    let engine = this.#engines.get(database);
-    // A client ends for good if, for example, another cluster takes over its addresses.
-    if (!engine || engine.signal.aborted) {
-      engine = new Engine({ platform: realPlatform(Connection.open), addresses: [address], database });
-      this.#engines.set(database, engine);
-    }
-    try {
-      return await work(engine);
-    } catch (error) {
-      if (error instanceof DistributedError && !error.definite) throw unknownOutcomeError(error.message);
-      const reply = replyOf(error);
-      throw reply ? errorOf(reply) : error;
-    }
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * The server of the web page (page/), which shows a cluster, its keys, tables, locks, queues, clients and activity.
+ * The server of the web page (page/), which shows a cluster, its keys, tables, history, locks, queues and clients.
  *
  * Concept: the server is an ordinary client, with the TLS and the login of its process, so it can do nothing that its
  * user cannot. One monitor polls the nodes for all tabs. api.ts has the requests and events, http.ts the access checks.
@@ -9,17 +9,21 @@
  */
 import type { WebSocket } from 'ws';
 import type { Address } from '../client/address.js';
+import type { Core } from '../client/core/core.js';
+import type { Moment } from '../client/history/history.js';
 import { ActivityReader } from './activity.js';
 import type { Bytes, NodeAction, ProcessState, Requests, ServerEvent } from './api.js';
 import { ClientReader } from './clients.js';
 import { DemoLoad } from './demo.js';
 import { applyEdit } from './edits.js';
+import { Engines } from './engines.js';
+import { readDiff, readHistories, readVersions, revert } from './history.js';
 import { type HttpServer, listen, type Routes } from './http.js';
 import { readFolders, readKeys, readValue } from './keys.js';
 import { Locks } from './locks.js';
 import { Monitor } from './monitor.js';
 import { deleteBatch, UsageTrackers } from './prefixes.js';
-import { UiError } from './problem.js';
+import { messageOf, UiError } from './problem.js';
 import { Queues, readFailedJobs } from './queues.js';
 import * as check from './requests.js';
 import { readScheduledJobs } from './schedules.js';
@@ -45,6 +49,8 @@ export interface UiOptions {
   /** The port to listen on; 0 picks a free one. */
   readonly port: number;
   readonly openConsole: OpenConsole;
+  /** Reads a typed revision or date as the CLI does. Throws an Error with the remedy. */
+  readonly parseMoment: (text: string) => Moment;
   /** If given, the page can control these nodes and start the demo load. */
   readonly nodes?: LocalNodes;
 }
@@ -74,7 +80,8 @@ class Api implements Routes {
   readonly #locks = new Locks();
   readonly #queues = new Queues();
   readonly #streams = new Streams();
-  readonly #tables = new Tables();
+  readonly #engines = new Engines();
+  readonly #tables = new Tables(this.#engines);
   readonly #usageTrackers = new UsageTrackers();
   readonly #activity: ActivityReader;
   readonly #clients: ClientReader;
@@ -136,6 +143,23 @@ class Api implements Routes {
       const repair = check.oneOf(request, 'repair', [true, false]);
       return this.#tables.verify(this.#link(request), table, repair, check.bytes(request, 'job'));
     },
+    histories: async (request) => ({ histories: await this.#withCore(request, readHistories) }),
+    versions: async (request) => {
+      const key = check.bytes(request, 'key');
+      const before = request.before === undefined ? undefined : check.integer(request, 'before', 0);
+      return { page: await this.#withCore(request, (core) => readVersions(core, key, before)) };
+    },
+    diff: (request) => {
+      const prefix = check.bytes(request, 'prefix');
+      const since = this.#momentOf(check.bytes(request, 'since'));
+      return this.#withCore(request, (core) => readDiff(core, prefix, since));
+    },
+    revert: async (request) => {
+      const prefix = check.bytes(request, 'prefix');
+      const since = check.integer(request, 'since', 0);
+      const revision = check.integer(request, 'revision', 0);
+      return { changed: await this.#withCore(request, (core) => revert(core, prefix, since, revision)) };
+    },
     locks: (request) => this.#locks.list(this.#link(request), check.bytes(request, 'prefix')),
     streams: (request) => this.#streams.list(this.#link(request), check.bytes(request, 'prefix')),
     queues: (request) => this.#queues.list(this.#link(request), check.bytes(request, 'prefix')),
@@ -177,7 +201,7 @@ class Api implements Routes {
     this.#demo.close();
     this.#activity.close();
     this.#clients.close();
-    this.#tables.close();
+    this.#engines.close();
     this.#monitor.close();
   }
 
@@ -204,6 +228,18 @@ class Api implements Routes {
 
   #broadcast(event: ServerEvent): void {
     for (const tab of this.#tabs.values()) tab.send(event);
+  }
+
+  #withCore<R>(request: check.Fields, work: (core: Core) => Promise<R>): Promise<R> {
+    return this.#engines.use(this.#link(request), work);
+  }
+
+  #momentOf(text: string): Moment {
+    try {
+      return this.#options.parseMoment(text);
+    } catch (error) {
+      throw new UiError('invalid', `This moment is invalid. ${messageOf(error)}`);
+    }
   }
 
   #tabOf(request: check.Fields): Tab {

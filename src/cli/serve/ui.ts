@@ -6,6 +6,7 @@ import { announce, CliError } from '../../terminal/report.js';
 import { onOrphaned, onSignals } from '../../terminal/signals.js';
 import type { HttpServer } from '../../ui/http.js';
 import { type LocalNodes, startUi } from '../../ui/ui.js';
+import { when } from '../data/moment.js';
 import type { ClusterClientOptions } from '../shell/cluster-client.js';
 import { Console } from './console.js';
 
@@ -22,6 +23,7 @@ export async function servePage(client: ClusterClientOptions, port: number, node
     addresses: client.addresses,
     port,
     nodes,
+    parseMoment: when,
     openConsole: (start, emit) => new Console(client, start, emit),
   });
   announce(`web page at ${server.url}${client.database ? `?db=${client.database}` : ''}`);

@@ -3,7 +3,17 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Bytes } from '../api.js';
 import { fromInput, toInput } from './format.js';
 
-export const views = ['Cluster', 'Keys', 'Tables', 'Locks', 'Queues', 'Clients', 'Activity', 'Console'] as const;
+export const views = [
+  'Cluster',
+  'Keys',
+  'Tables',
+  'History',
+  'Locks',
+  'Queues',
+  'Clients',
+  'Activity',
+  'Console',
+] as const;
 export type View = (typeof views)[number];
 
 export interface Place {

@@ -47,7 +47,7 @@ export async function request<Name extends keyof Requests>(
     response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify({ database, ...body }) });
     reply = await response.json();
   } catch {
-    const outcome = ['write', 'writeRecord', 'deletePrefix'].includes(name)
+    const outcome = ['write', 'writeRecord', 'deletePrefix', 'revert'].includes(name)
       ? ' A write may have taken effect all the same.'
       : '';
     throw new Failure({ code: 'unreachable', error: `The server of this page did not answer.${outcome}` });
@@ -66,6 +66,8 @@ type Query =
   | 'tables'
   | 'table'
   | 'records'
+  | 'histories'
+  | 'versions'
   | 'locks'
   | 'queues'
   | 'streams'

@@ -1,5 +1,5 @@
 /**
- * The page of `distributed ui`: eight views over one event stream and the requests of `../api.ts`.
+ * The page of `distributed ui`: nine views over one event stream and the requests of `../api.ts`.
  *
  * - Keys and values reach the document only as text nodes, with invisible characters as escapes (`parts.tsx`).
  * - The Content-Security-Policy allows only the page's own files: no inline script or style, and no font.
@@ -14,6 +14,7 @@ import './console.css';
 import './queues.css';
 import './clients.css';
 import './tables.css';
+import './history.css';
 import { DATABASE_COUNT, databaseForm } from '../../protocol/databases.js';
 import { ActivityView, ReservationNotice } from './activity.js';
 import { hashOf, useAddress, views } from './address.js';
@@ -23,6 +24,7 @@ import { ClusterView } from './cluster.js';
 import { database, useLive, useQuery } from './connection.js';
 import { ConsoleView } from './console.js';
 import { healthOf } from './health.js';
+import { HistoryView } from './history.js';
 import { KeysView } from './keys.js';
 import { LocksView } from './locks.js';
 import { ignoreRepeatedPresses, Notice, Text } from './parts.js';
@@ -108,6 +110,7 @@ function App() {
         {view === 'Activity' ? <ActivityView /> : <ReservationNotice live={live} />}
         {view === 'Cluster' && <ClusterView live={live} />}
         {view === 'Clients' && <ClientsView />}
+        <HistoryView {...propsOf('History')} />
         {view === 'Queues' && <QueuesView {...propsOf('Queues')} />}
         <div class="view" hidden={view !== 'Keys'}>
           <KeysView

@@ -6,6 +6,7 @@ import { WriteForm } from './editor.js';
 import { count, counted, escapes, indented, invisibleInBlock } from './format.js';
 import { Block, Empty, Figure, Loading, Notice, TableLink, Ttl, verbatim } from './parts.js';
 import { Pane } from './prefix.js';
+import { Versions } from './versions.js';
 
 interface Props {
   readonly table: string;
@@ -26,7 +27,8 @@ interface Draft {
 export function RecordPane({ table, typed, id, isShown, open, onWrite }: Props & { readonly id?: string }) {
   const isNew = id === undefined;
   const [draft, setDraft] = useState<Draft | undefined>(isNew ? { verb: 'Save' } : undefined);
-  const query = useQuery('value', { key: `${table}#r/${id}` }, { isActive: isShown && !isNew, intervalMs: 2_000 });
+  const key = `${table}#r/${id}`;
+  const query = useQuery('value', { key }, { isActive: isShown && !isNew, intervalMs: 2_000 });
   const value = query.reply?.value;
   const onCancel = () => (isNew ? open() : setDraft(undefined));
   const onDone = (writtenId: string): void => {
@@ -64,6 +66,7 @@ export function RecordPane({ table, typed, id, isShown, open, onWrite }: Props &
           <Block bytes={value.text ?? ''} />
         </figure>
       )}
+      {query.reply && !draft && <Versions name={key} revision={value?.revision} isShown={isShown} />}
     </Pane>
   );
 }

@@ -7,6 +7,7 @@ import { type ChangeListeners, type Changes, useQuery } from './connection.js';
 import { columns, type Draft, Editor } from './editor.js';
 import { counted, size } from './format.js';
 import { Block, Empty, Figure, Loading, Notice, Pager, TableLink, Text, Ttl, uncheckedWarning } from './parts.js';
+import { Versions } from './versions.js';
 
 const units = { hash: 'field', list: 'element', set: 'member', zset: 'member' } as const;
 
@@ -118,6 +119,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
           onChange={setCursors}
         />
       )}
+      {reply && !draft && <Versions name={name} revision={value?.revision} isShown={isShown} />}
     </section>
   );
 }
