@@ -149,6 +149,7 @@ export const workloads: readonly Workload[] = [
   ofWorkload('databases', { 'flushed databases': 'rare' }),
   ofWorkload('bulk', { 'exclusive entries': 'rare' }),
   ofWorkload('caches', {}),
+  ofWorkload('history', { 'old states read': 'rare', 'old changes read': 'rare', reverts: 'rare' }),
   {
     name: 'upgrade',
     appliesTo: (plan) => plan.upgrade !== undefined,

@@ -22,6 +22,7 @@ export const checkers = [
   'events',
   'exactly once',
   'expiry',
+  'history',
   'large values',
   'linearizability',
   'listings',

@@ -18,6 +18,7 @@ import { Events } from './events.js';
 import { Fields } from './fields.js';
 import { Freshness } from './freshness.js';
 import { Functions } from './functions.js';
+import { History } from './history.js';
 import { Large } from './large.js';
 import { Lists } from './lists.js';
 import { Mixed } from './mixed.js';
@@ -75,6 +76,7 @@ function createAll(context: WorkloadContext, { seed, faults }: Plan) {
     fields: new Fields(context),
     freshness: new Freshness(context),
     functions: new Functions(context),
+    history: new History(context),
     queues: new Queues(context),
     tables: new Tables(context),
   } satisfies Record<WorkloadName, Workload>;

@@ -1,0 +1,270 @@
+/**
+ * Workload: several users change a declared prefix, which is trimmed by its size, or fills a small store.
+ *
+ * Each write is conditional on a counter, raises it by one, and gives the other keys values that follow from it. So the
+ * model of any revision is a function of its counter, also after a write whose outcome is unknown, or a REVERT.
+ *
+ * Checked: each revision reads back as the model has it; an acknowledged write is at its revision, with its author; the
+ * changes skip no value of the counter; and `compacted` comes only below the floor, or after a restore.
+ */
+import { type ClusterRequest, encodeRequest } from '../../../src/protocol/cluster.js';
+import type { SimClient } from '../../../src/sim/client.js';
+import { Violation } from '../check/violation.js';
+import type { Plan } from '../plan.js';
+import { countReply, outcomeOf, startWorker, textOf, type WorkloadContext } from './worker.js';
+
+type Done = () => void;
+type State = Record<string, string | null>;
+
+interface Change {
+  readonly revision: number;
+  readonly author: string | null;
+  readonly type: string;
+  readonly key: string;
+  readonly value: string | null;
+  readonly previous: string | null;
+}
+
+const target = { request: 'history', prefix: btoa('past/') } as const;
+const range = 'past/m/ past/m0';
+const [counter, signature, brief] = ['past/m/n', 'past/m/by', 'past/m/brief'];
+const writers = ['ann', 'bob'];
+const reverter = 'undo';
+/** About 30 writes. */
+const trimmedBytes = 30_000;
+/** Deleting these takes more than the reserve of a small store. */
+const fillerKeys = Array.from({ length: 2_800 }, (_, n) => `past/x/${n}`);
+
+/** The keys after write `n`. It changes two of them. */
+function modelOf(n: number): State {
+  const lastWrite = (slot: number): number => n - ((n + 3 - slot) % 3);
+  const value = (write: number): string | null =>
+    write <= 0 || write % 4 === 0 ? null : `${write}`.padEnd(write % 90, 'v');
+  return {
+    [counter]: n === 0 ? null : `${n}`,
+    ...Object.fromEntries([0, 1, 2].map((i) => [`past/m/${i}`, value(lastWrite(i))])),
+  };
+}
+
+function fail(text: string): never {
+  throw new Violation('history', text);
+}
+
+export class History {
+  readonly #context: WorkloadContext;
+  readonly #acknowledged: { readonly revision: number; readonly n: number; readonly user: string }[] = [];
+  #isDeclared = false;
+  #fillsStore = false;
+  #fills = 0;
+  readonly counts = { 'old states read': 0, 'old changes read': 0, 'compacted reads': 0, reverts: 0 };
+
+  constructor(context: WorkloadContext) {
+    this.#context = context;
+  }
+
+  start({ hasSmallStore = false }: Plan): void {
+    this.#fillsStore = hasSmallStore;
+    const run = (burst: (client: SimClient, done: Done) => void, restMs: number): void =>
+      startWorker(
+        this.#context,
+        (client, done) => (this.#isDeclared ? burst(client, done) : done()),
+        'line',
+        restMs,
+        true,
+      );
+    startWorker(
+      this.#context,
+      (client, done) => (this.#isDeclared ? done() : this.#declare(client, done)),
+      'line',
+      300,
+      true,
+    );
+    for (const user of writers)
+      run((client, done) => this.#as(user, client, done, () => this.#write(user, client, done)), 150);
+    run((client, done) => this.#as(reverter, client, done, () => this.#revert(client, done)), 2_500);
+    run((client, done) => this.#readState(client, done), 200);
+    run((client, done) => this.#readChanges(client, done), 300);
+    if (hasSmallStore) run((client, done) => this.#fill(client, done), 600);
+    if (hasSmallStore) this.#removeAtEnd();
+  }
+
+  #ask(request: ClusterRequest, then: (reply?: string) => void): void {
+    const { stage, random } = this.#context;
+    const client = stage.cluster.client([...stage.leaders][0] ?? random.pick(stage.nodes));
+    client.send(encodeRequest(request).trimEnd(), (reply) => {
+      client.close();
+      then(reply);
+    });
+  }
+
+  /** This fails until it reaches a leader whose cluster has the data version, and databases. */
+  #declare(client: SimClient, done: Done): void {
+    const addUsers = ([user, ...rest]: readonly string[]): void => {
+      this.#isDeclared = user === undefined;
+      if (user === undefined) done();
+      else
+        client.send(`ACL SETUSER ${user} on nopass allkeys allchannels +@all`, (ok) =>
+          ok === 'OK' ? addUsers(rest) : done(),
+        );
+    };
+    this.#ask({ ...target, action: 'add', maxBytes: this.#fillsStore ? 2 ** 30 : trimmedBytes }, (reply) => {
+      if (reply === '{"done":true}') addUsers([...writers, reverter]);
+      else if (reply?.includes('databases enable')) this.#ask({ request: 'databases' }, done);
+      else done();
+    });
+  }
+
+  /** The run ends with writes, for which the store needs space. */
+  #removeAtEnd(): void {
+    const context = this.#context;
+    const later = (then: Done) => context.stage.cluster.clients.timers.after(500, then);
+    const remove = (): void =>
+      this.#ask({ ...target, action: 'remove' }, (reply) =>
+        later(reply === '{"done":true}' ? () => context.active-- : remove),
+      );
+    const wait = (): void => (context.active === 1 ? remove() : void later(wait));
+    context.active++;
+    later(wait);
+  }
+
+  #as(user: string, client: SimClient, done: Done, then: Done): void {
+    client.send(`AUTH ${user} any`, (reply) => (reply === 'OK' ? then() : done()));
+  }
+
+  #write(user: string, client: SimClient, done: Done): void {
+    const { random, counts } = this.#context;
+    client.send(`GET ${counter}`, (reply) => {
+      const old = textOf(reply);
+      if (old === undefined) return done();
+      const n = Number(old) + 1;
+      const key = `past/m/${n % 3}`;
+      const value = modelOf(n)[key];
+      const writes = [['SET', counter, `${n}`], ['SET', signature, user], value ? ['SET', key, value] : ['DEL', key]];
+      const calls = writes.map((args) => `redis.call('${args.join("','")}')`).join(' ');
+      const script = `if (redis.call('GET','${counter}') or '0') == '${n - 1}' then ${calls} end`;
+      const condition = old === null ? `IFREV ${counter} 0` : `IFVALUE ${counter} ${old}`;
+      const expiring = random.chance(0.2) ? ` SETPX ${brief} ${n} 200` : '';
+      const line = random.chance(0.3)
+        ? `EVAL "${script}" 0`
+        : `ATOMIC ${condition} ${writes.flat().join(' ')}${expiring}`;
+      client.send(line, (answer) => {
+        countReply(counts, answer);
+        const revision = Number(/^\{"revision":(\d+)/.exec(answer ?? '')?.[1]);
+        if (revision) this.#acknowledged.push({ revision, n, user });
+        done();
+      });
+    });
+  }
+
+  #fill(client: SimClient, done: Done): void {
+    const line = this.#fills % 2 === 0 ? `MSET ${fillerKeys.join(' 1 ')} 1` : `DEL ${fillerKeys.join(' ')}`;
+    client.send(line, (reply) => {
+      if (outcomeOf(reply) === 'acknowledged' || reply?.startsWith('ERR out-of-memory')) this.#fills++;
+      done();
+    });
+  }
+
+  /** Sends a command about a recent write, and passes its reply on unless it is an error. */
+  #about(
+    client: SimClient,
+    done: Done,
+    lineOf: (revision: number) => string,
+    check: (reply: string, at: number) => void,
+  ) {
+    const at = this.#acknowledged.length - 1 - this.#context.random.integer(0, Math.min(40, this.#acknowledged.length));
+    const { revision } = this.#acknowledged[Math.max(at, 0)] ?? {};
+    if (revision === undefined) {
+      done();
+      return;
+    }
+    client.send(lineOf(revision), (reply) => {
+      if (/^ERR (failed|no-history|syntax|internal)/.test(reply ?? '')) fail(`${lineOf(revision)} gave ${reply}`);
+      if (reply?.startsWith('ERR compacted this history begins')) return this.#checkFloor(client, revision - 1, done);
+      if (outcomeOf(reply) === 'acknowledged') check(reply!, Math.max(at, 0));
+      done();
+    });
+  }
+
+  #checkFloor(client: SimClient, revision: number, done: Done): void {
+    this.counts['compacted reads']++;
+    client.send('HISTORY LIST', (reply) => {
+      const [history] =
+        outcomeOf(reply) === 'acknowledged' ? (JSON.parse(reply!) as { floor: number; bytes: number }[]) : [];
+      if (history && history.floor <= revision)
+        fail(`revision ${revision} was refused, but the floor is ${history.floor}`);
+      if (history && !this.#fillsStore && history.bytes < trimmedBytes / 2)
+        fail(`only ${history.bytes} bytes are kept`);
+      done();
+    });
+  }
+
+  #revert(client: SimClient, done: Done): void {
+    this.#about(
+      client,
+      done,
+      (revision) => `REVERT ${range} ${revision}`,
+      () => this.counts.reverts++,
+    );
+  }
+
+  #readState(client: SimClient, done: Done): void {
+    const before = this.#context.random.integer(0, 1);
+    this.#about(
+      client,
+      done,
+      (revision) => `HISTORY RANGE ${range} ${revision - before}`,
+      (reply, at) => {
+        const { revision, n, user } = this.#acknowledged[at]!;
+        const state: State = Object.fromEntries((JSON.parse(reply) as { entries: [string, string][] }).entries);
+        const expected = { ...modelOf(n - before), ...(before === 0 && { [signature]: user }) };
+        for (const [key, value] of Object.entries(expected))
+          if ((state[key] ?? null) !== value)
+            fail(`${key} at revision ${revision - before} is ${state[key]}, not ${value}`);
+        this.counts['old states read']++;
+      },
+    );
+  }
+
+  #readChanges(client: SimClient, done: Done): void {
+    this.#about(
+      client,
+      done,
+      (revision) => `HISTORY CHANGES ${range} ${revision} LIMIT 1000`,
+      (reply, at) => {
+        const {
+          changes,
+          revision: last,
+          key,
+        } = JSON.parse(reply) as { changes: Change[]; revision: number; key: string | null };
+        const byRevision = new Map<number, Change[]>();
+        for (const change of changes)
+          if (key === null || change.revision < last)
+            byRevision.set(change.revision, [...(byRevision.get(change.revision) ?? []), change]);
+        const state = modelOf(this.#acknowledged[at]!.n);
+        for (const [revision, made] of byRevision) this.#checkRevision(state, revision, made);
+        const first = this.#acknowledged[at]!.revision;
+        for (const { revision, user } of this.#acknowledged.slice(at))
+          if (revision > first && revision < last && byRevision.get(revision)?.[0]?.author !== user)
+            fail(`the write of ${user} at revision ${revision} is not among the changes`);
+        this.counts['old changes read'] += changes.length;
+      },
+    );
+  }
+
+  /** Applies the changes of one revision to `state`. */
+  #checkRevision(state: State, revision: number, changes: readonly Change[]): void {
+    const [{ author, type }] = changes as [Change];
+    const former = Number(state[counter]);
+    for (const { key, value, previous } of changes) {
+      if (key in state && previous !== state[key]) fail(`${key} was ${state[key]} before ${revision}, not ${previous}`);
+      if (key !== brief && key !== signature) state[key] = value;
+    }
+    const signer = changes.find(({ key }) => key === signature)?.value;
+    const expectedAuthor = type === 'expire' ? null : author === reverter ? reverter : signer;
+    if (changes.some((change) => change.author !== expectedAuthor))
+      fail(`revision ${revision} has the author ${author}`);
+    const n = author === reverter ? Number(state[counter]) : type === 'expire' ? former : former + 1;
+    if (JSON.stringify(state) !== JSON.stringify(modelOf(n)))
+      fail(`revision ${revision} is not the state after write ${n}`);
+  }
+}
