@@ -84,7 +84,7 @@ export class History {
     run((client, done) => this.#as(reverter, client, done, () => this.#revert(client, done)), 2_500);
     run((client, done) => this.#readState(client, done), 200);
     run((client, done) => this.#readChanges(client, done), 300);
-    if (hasSmallStore) run((client, done) => this.#fill(client, done), 600);
+    if (hasSmallStore) run((client, done) => this.#fill(client, done), 2_000);
     if (hasSmallStore) this.#removeAtEnd();
   }
 
@@ -157,7 +157,7 @@ export class History {
   }
 
   #fill(client: SimClient, done: Done): void {
-    const line = this.#fills % 2 === 0 ? `MSET ${fillerKeys.join(' 1 ')} 1` : `DEL ${fillerKeys.join(' ')}`;
+    const line = this.#fills % 2 === 0 ? `ATOMIC SET ${fillerKeys.join(' 1 SET ')} 1` : `DEL ${fillerKeys.join(' ')}`;
     client.send(line, (reply) => {
       if (outcomeOf(reply) === 'acknowledged' || reply?.startsWith('ERR out-of-memory')) this.#fills++;
       done();
