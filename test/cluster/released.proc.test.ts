@@ -179,6 +179,22 @@ async function expectWritingScript({ port }: NodePlace): Promise<void> {
   redis.close();
 }
 
+/** Declares a history of all keys, after enabling databases if the refusal asks for that. */
+async function expectHistory(node: NodePlace): Promise<void> {
+  const ask = (request: object) =>
+    node.connect().then((client) => client.ask(`@cluster ${JSON.stringify(request)}`).finally(() => client.close()));
+  await until('the history is declared', hangMs, async () => {
+    const reply = await ask({ request: 'history', action: 'add', prefix: btoa('past/') });
+    if (reply.includes('distributed cluster databases enable')) await ask({ request: 'databases' });
+    return reply === '{"done":true}';
+  });
+  const db = connectTo(node);
+  for (const value of ['old', 'new']) await db.set('past/a', value);
+  const { versions } = await db.command<{ versions: object[] }>('HISTORY', 'KEY', 'past/a');
+  expect(versions).toMatchObject([{ previous: 'old', value: 'new', author: 'default' }, { previous: null }]);
+  await db.close();
+}
+
 /** As `redis-cli` prints a reply into a pipe. */
 const printed = (value: RespValue): string => (Array.isArray(value) ? value.map(printed).join('\n') : `${value ?? ''}`);
 
@@ -226,6 +242,7 @@ it.each(
     expect(await client.once(1, ['INCR', 'once'])).toEqual(answer(count));
     expect(await client.once(2, ['INCR', 'once'])).toEqual(answer(count + 1n));
     client.close();
+    if (store === 'wasm') await expectHistory(node);
     await node.kill();
     await node.start();
     const again = await Client.connect(node.address);
