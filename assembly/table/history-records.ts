@@ -140,7 +140,7 @@ function newFloor(id: u32, revision: u64): RecordHeader {
 /** Zero bytes of the key are escaped, so that the versions of a key stand together, in the order of the keys. */
 function newVersion(id: u32, key: u32, keyLen: u32, revision: u64, valueLen: u32): RecordHeader {
   let zeros: u32 = 0;
-  for (let i: u32 = 0; i < keyLen; i++) zeros += <u32>(load<u8>(key + i) == 0);
+  for (let i: u32 = 0; i < keyLen; i++) if (load<u8>(key + i) == 0) zeros++;
   const record = newHidden(id, ascii('k'), keyLen + zeros + 9, valueLen);
   let at = record.key + KEY_HEAD;
   for (let i: u32 = 0; i < keyLen; i++) {

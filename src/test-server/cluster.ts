@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Env, Listener } from '../env/env.js';
 import { realEnv } from '../env/real.js';
 import { newClient } from '../executor/client.js';
+import { clientKey, databaseOf } from '../protocol/databases.js';
 import { LOCAL_USER } from '../protocol/local-admin.js';
 import type { RestServer } from '../rest/rest.js';
 import { defaultNodeOptions, type NodeRuntime, startRuntime } from '../server/main.js';
@@ -115,6 +116,13 @@ export class TestCluster {
     this.#wallShiftMs = 0;
     const reply = await node.execute(administrator, [{ args: ['flushall'] }]);
     if (reply !== '+OK\r\n') throw new Error(`the test server could not delete its keys: ${reply.slice(1).trim()}`);
+    const before = node.replica.store.stats().revision;
+    for (const { prefix } of node.histories) {
+      const keys = { prefix: btoa(clientKey(prefix)) || undefined, database: databaseOf(prefix) || undefined };
+      const line = `@cluster ${JSON.stringify({ request: 'history', action: 'trim', before, ...keys })}`;
+      const answer = await new Promise<string>((resolve) => node.answerRequest(line, resolve));
+      if (answer !== '{"done":true}') throw new Error(`the test server could not empty a history: ${answer}`);
+    }
   }
 
   /** Advances log time and the wall clock. The monotonic clock, which drives Raft ticks and timeouts, is unchanged. */

@@ -26,7 +26,7 @@ import { Cursors } from '../commands/listing/cursors.js';
 import type { Dialect } from '../commands/rdb/format.js';
 import { limitReply } from '../commands/replies/limit.js';
 import { libraryStateIn } from '../commands/scripts/library-records.js';
-import { DATABASE_PREFIX_BYTES, databaseOf, hasDatabaseMark } from '../protocol/databases.js';
+import { DATABASE_COUNT, DATABASE_PREFIX_BYTES, databaseOf, hasDatabaseMark } from '../protocol/databases.js';
 import { isLockKey, lockSuffixLength, ownerKey } from '../protocol/lock-keys.js';
 import type { Backup, BackupHeader } from '../replica/backup/file.js';
 import { isLiveKey, recordsIn, type StoredRecord } from '../replica/backup/records.js';
@@ -198,6 +198,8 @@ export class Exporter {
     const start = this.#hasDatabases ? startOf(storedKey) : '';
     const [database, key] = [databaseOf(start), hasDatabaseMark(start) ? storedKey.subarray(start.length) : storedKey];
     const { prefix } = this.#filter;
+    // History is stored beyond the last database.
+    if (database >= DATABASE_COUNT) return undefined;
     if (key.length < prefix.length || database !== (this.#filter.database ?? database)) return undefined;
     if (prefix.length > 0 && prefix.compare(key, 0, prefix.length) !== 0) return undefined;
     const { unshift } = this;

@@ -71,6 +71,7 @@ class Member {
     const no = () => false;
     return {
       databases: { enable: async () => ({}) },
+      histories: [],
       connections: {
         connected: 0,
         limiter: { maxConnections: 0 },

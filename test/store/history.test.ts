@@ -88,7 +88,7 @@ test.each(times(12, (seed) => seed))('random entries, also at the end of the res
         1,
         list(
           [],
-          ...dice.many(5, 30, () => step(`k${dice.below(60)}`, { does: dice.of('delete', 'delete', { put: '' }) })),
+          ...dice.many(5, 30, () => step(`k${dice.below(60)}`, { does: dice.once(3) ? { put: '' } : 'delete' })),
         ),
       );
       command(h, 1, list([], ...dice.many(5, 30, () => step(`k${dice.below(60)}`, { does: 'delete' }))));

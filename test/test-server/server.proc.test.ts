@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client/client.js';
 import { startTestServer } from '../../src/test-server/test-server.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { root } from '../support/sources.js';
@@ -55,6 +56,17 @@ it('reset() deletes all keys regardless of permissions, and keeps scripts, users
   expect(await client.get('a')).toBeUndefined();
   const ada = { url: `redis://ada:secret-of-ada@${server.address}` };
   expect([await redis(ada, 'DBSIZE'), await redis(ada, 'EVALSHA', sha, '0')]).toEqual(['0', '7']);
+});
+
+it('reset() empties a history, and keeps its declaration', async () => {
+  const server = await started();
+  const db = connect(server.address);
+  onTestFinished(() => db.close());
+  await db.history.add('h/');
+  await db.set('h/a', 'earlier test');
+  await server.reset();
+  await db.set('h/a', 'this test');
+  expect(await db.command('HISTORY', 'KEY', 'h/a')).toMatchObject({ versions: [{ value: 'this test' }] });
 });
 
 it('runs long scripts, and accepts more data than fits in its log', async () => {

@@ -36,6 +36,7 @@
 import { assert } from '../../base/assert.js';
 import { HEAD_BYTES, pad4 } from '../../base/format.js';
 import { MIB } from '../../base/sizes.js';
+import type { Limits } from '../../commands/limits.js';
 import type { Proposal } from '../../raft/types.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import { growthOf } from '../../store/entry-operations.js';
@@ -49,6 +50,7 @@ import { victims } from './victims.js';
 interface Dependencies {
   readonly caches: Caches;
   readonly hits: Hits;
+  readonly limits: Limits;
   readonly replica: ReplicaApi;
   readonly reservations: Reservations;
 }
@@ -191,7 +193,8 @@ export class Evictor {
     this.#round = undefined;
     this.#expectedBytes = 0;
     for (const entry of entries) {
-      if (!this.#growthByEntry.has(entry)) this.#growthByEntry.set(entry, growthOf(entry.record));
+      if (!this.#growthByEntry.has(entry))
+        this.#growthByEntry.set(entry, growthOf(entry.record, this.#executor.limits.history));
       this.#expectedBytes += this.#growthByEntry.get(entry)!.total;
     }
   }

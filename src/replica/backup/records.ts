@@ -4,7 +4,8 @@ import { getU32, getU64 } from '../../base/bytes.js';
 import { pad4 } from '../../base/format.js';
 import { HashSum, StateHasher } from '../../base/state-hash.js';
 import { NodeError } from '../../config/options.js';
-import { isUserKind } from '../../store/collections.js';
+import { isUserKind, Kind } from '../../store/collections.js';
+import { HISTORY_KEY, historyMark } from '../../store/history.js';
 import { keyLengthIn, kindIn, SnapshotEntry, type SnapshotState, wholeEntries } from '../../store/snapshot.js';
 import type { Backup } from './file.js';
 
@@ -41,6 +42,11 @@ export function* recordsIn(chunk: Uint8Array): Generator<StoredRecord> {
 export const isLiveKey = ({ kind, deadline }: StoredRecord, { logTimeMs }: SnapshotState): boolean =>
   isUserKind(kind) && (deadline === 0 || deadline > logTimeMs);
 
+function keyStartsWith(chunk: Uint8Array, { at, keyLength }: StoredRecord, text: string): boolean {
+  for (let i = 0; i < text.length; i++) if (chunk[at + i] !== text.charCodeAt(i)) return false;
+  return keyLength >= text.length;
+}
+
 /**
  * Wraps a backup so that iterating its chunks throws a NodeError if the keys or state hash differ from the header.
  * Checksums detect only later corruption; this check also detects a backup that was written wrongly.
@@ -51,7 +57,7 @@ export function withStateCheck({ header, chunks }: Backup, name: string): Backup
   async function* check(): AsyncGenerator<Uint8Array> {
     const hasher = new StateHasher();
     const sum = new HashSum();
-    let keys = 0;
+    let [keys, markedKeys, hasHistory] = [0, 0, false];
     for await (const chunk of chunks) {
       if (wholeEntries(chunk, chunk.length) !== chunk.length) throw damagedError('a record is incomplete');
       const words = new Int32Array(chunk.buffer, chunk.byteOffset, chunk.length / 4);
@@ -60,9 +66,12 @@ export function withStateCheck({ header, chunks }: Backup, name: string): Backup
         hasher.hash(words, at / 4, keyLength, valueLength, kind, revision, deadline);
         sum.add(hasher.lo, hasher.hi);
         if (isLiveKey(record, state)) keys++;
+        if (isUserKind(kind) && keyStartsWith(chunk, record, historyMark)) markedKeys++;
+        hasHistory ||= kind === Kind.system && keyStartsWith(chunk, record, HISTORY_KEY);
       }
       yield chunk;
     }
+    if (hasHistory) keys -= markedKeys;
     if (keys !== state.keys) throw damagedError(`it has ${keys} keys, and its header says ${state.keys}`);
     if (sum.toString() !== state.stateHash) throw damagedError('its records do not have the state hash of its header');
   }

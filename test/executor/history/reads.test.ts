@@ -175,7 +175,7 @@ it('keeps the databases apart', async () => {
   await ask('SET h/a zero');
   expect((await versions('h/a')).map(({ value }) => value)).toEqual(['zero']);
   expect((await second.versions('h/a')).map(({ value }) => value)).toEqual(['two']);
-  const [{ floor }] = (await second.list()).slice(1) as [{ floor: number }];
+  const { floor } = (await second.list())[1]!;
   expect((await second.changes(floor, ['', ''])).map(({ key }) => key)).toEqual(['h/a', 'x']);
   expect(await second.ask('SELECT 1', 'HISTORY KEY h/a')).toMatch(/^ERR no-history /);
 });

@@ -37,7 +37,7 @@ it('stays just below its size, however uneven the values are', async () => {
   const { cluster, ask, list, changes, expectAgreement } = await scene({ maxBytes: MIB });
   for (let round = 0; round < 12; round++) await ask(...sets(500, `${round}`), ['SET', 'h/big', 'x'.repeat(50_000)]);
   await cluster.sleep(100);
-  const [{ bytes, floor }] = (await list()) as [{ bytes: number; floor: number }];
+  const { bytes, floor } = (await list())[0]!;
   expect(bytes).toBeLessThanOrEqual(MIB);
   expect(bytes).toBeGreaterThan(0.9 * MIB);
   expect((await changes(floor)).length).toBeGreaterThan(2_000);
@@ -92,13 +92,13 @@ it('refuses an overwrite in a full store, and lets deletions end the history rat
 it('shows its size and oldest date in STATUS and the metrics, and its declaration in the audit trail', async () => {
   const { cluster, request, ask, list } = await scene({ keepMs: 60_000 });
   await ask('SET h/a 1');
-  const [{ bytes, oldestDate }] = (await list()) as [{ bytes: number; oldestDate: number }];
+  const { bytes, oldestDate } = (await list())[0]!;
   const json = async (line: string): Promise<unknown> => JSON.parse((await cluster.ask(cluster.node(1), line))!);
   expect(await json('STATUS')).toMatchObject({ history: { bytes, oldestDate } });
   expect(await json('METRICS')).toMatchObject({
     distributed_history_bytes: { '0:h/': bytes },
     distributed_history_keep_seconds: { '0:h/': 60 },
-    distributed_history_oldest_timestamp_seconds: { '0:h/': oldestDate / 1_000 },
+    distributed_history_oldest_timestamp_seconds: { '0:h/': oldestDate! / 1_000 },
   });
   await request({ action: 'trim', before: 1e9 });
   await request({ action: 'remove' });
@@ -107,4 +107,11 @@ it('shows its size and oldest date in STATUS and the metrics, and its declaratio
     'HISTORY TRIM 0 BEFORE 1000000000 "h/": failed',
     'HISTORY REMOVE 0 "h/": ok',
   ]);
+});
+
+it('makes a cache give way to the history of large pipelines', async () => {
+  const { cluster, pipeline } = await scene({ maxBytes: 64 * MIB }, { memoryLimitBytes: 8 * MIB });
+  expect(await change(cluster, { request: 'cache', prefix: btoa('c/'), evicts: true })).toEqual({ done: true });
+  for (let n = 0; n < 100; n++) await pipeline(['SET', `c/${n}`, 'x'.repeat(100_000)]);
+  expect(new Set(await pipeline(...sets(12_000, 'v')))).toEqual(new Set(['OK']));
 });
