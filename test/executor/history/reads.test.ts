@@ -146,6 +146,14 @@ describe('a change', () => {
     await expectAgreement();
   });
 
+  it('of a string above 1 MiB is a `modify` for a watch, as without a history', async () => {
+    const { cluster, ask, revision } = await scene();
+    const start = await revision();
+    await ask(['SET', 'h/a', '\x01'.repeat(2 * 1024 ** 2)]);
+    const reply = await cluster.ask(cluster.node(1), `CHANGES AFTER ${start} h/`);
+    expect(reply).toMatch(/"changes":\[\["modify","h\/a","string",\d+\]\]/);
+  });
+
   it('is seen by a HISTORY that follows it in a pipeline', async () => {
     const { ask } = await scene();
     const reply = await ask('HSET h/a f 1', 'HSET h/a f 2', 'HISTORY KEY h/a');
