@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/sim/random.js';
 import type { Command } from '../../server/clients/raw-client.js';
 import { change } from '../../support/sim-clusters.js';
-import { connect, mapOf, scene, type Value } from './support.js';
+import { connect, mapOf, scene, storeOf, type Value } from './support.js';
 
 const id = 'a'.repeat(24);
 const keys = ['h/', 'h/a', 'h/a\0', 'h/a\0\xff', 'h/b', 'h/\xff'];
@@ -132,6 +132,23 @@ describe('a change', () => {
     const found = await changes(start);
     expect(found).toHaveLength(36);
     expect(found.filter(({ key, author }) => !key.startsWith(`h/${author}/`))).toEqual([]);
+  });
+
+  it('has its own author among the writes of other users in one entry', async () => {
+    const { cluster, ask, changes, revision } = await scene();
+    const users = ['ann', 'bob', 'ann'];
+    await ask(...users.map((user) => `ACL SETUSER ${user} on >secret allkeys +@all`));
+    const clients = users.map(() => cluster.client(cluster.node(1)));
+    for (const [i, client] of clients.entries()) await client.ask(`AUTH ${users[i]} secret`);
+    const [start, { applied }] = [await revision(), storeOf(cluster.node(1))];
+    for (const [i, client] of clients.entries()) client.send(`SET h/${i} 1`, () => {});
+    await cluster.until(() => clients.every(({ waiting }) => waiting === 0));
+    expect(storeOf(cluster.node(1)).applied - applied).toBeLessThan(3);
+    expect((await changes(start)).map(({ key, author }) => key + author).sort()).toEqual([
+      'h/0ann',
+      'h/1bob',
+      'h/2ann',
+    ]);
   });
 
   it('keeps a string of 2 MiB, and only the fact of a longer one', async () => {

@@ -84,7 +84,7 @@ export class History {
     run((client, done) => this.#as(reverter, client, done, () => this.#revert(client, done)), 2_500);
     run((client, done) => this.#readState(client, done), 200);
     run((client, done) => this.#readChanges(client, done), 300);
-    if (hasSmallStore) run((client, done) => this.#fill(client, done), 2_000);
+    if (hasSmallStore) run((client, done) => this.#fill(client, done), 1_200);
     if (hasSmallStore) this.#removeAtEnd();
   }
 
@@ -131,7 +131,7 @@ export class History {
     client.send(`AUTH ${user} any`, (reply) => (reply === 'OK' ? then() : done()));
   }
 
-  #write(user: string, client: SimClient, done: Done): void {
+  #write(user: string, client: SimClient, done: Done, firstClauses = ''): void {
     const { random, counts } = this.#context;
     client.send(`GET ${counter}`, (reply) => {
       const old = textOf(reply);
@@ -144,9 +144,10 @@ export class History {
       const script = `if (redis.call('GET','${counter}') or '0') == '${n - 1}' then ${calls} end`;
       const condition = old === null ? `IFREV ${counter} 0` : `IFVALUE ${counter} ${old}`;
       const expiring = random.chance(0.2) ? ` SETPX ${brief} ${n} 200` : '';
-      const line = random.chance(0.3)
-        ? `EVAL "${script}" 0`
-        : `ATOMIC ${condition} ${writes.flat().join(' ')}${expiring}`;
+      const line =
+        firstClauses === '' && random.chance(0.3)
+          ? `EVAL "${script}" 0`
+          : `ATOMIC ${condition} ${firstClauses}${writes.flat().join(' ')}${expiring}`;
       client.send(line, (answer) => {
         countReply(counts, answer);
         const revision = Number(/^\{"revision":(\d+)/.exec(answer ?? '')?.[1]);
@@ -156,12 +157,11 @@ export class History {
     });
   }
 
+  /** The fillers are deleted by a write of the model, whose own changes then find no space. */
   #fill(client: SimClient, done: Done): void {
-    const line = this.#fills % 2 === 0 ? `ATOMIC SET ${fillerKeys.join(' 1 SET ')} 1` : `DEL ${fillerKeys.join(' ')}`;
-    client.send(line, (reply) => {
-      if (outcomeOf(reply) === 'acknowledged' || reply?.startsWith('ERR out-of-memory')) this.#fills++;
-      done();
-    });
+    const user = writers[0]!;
+    if (this.#fills++ % 2 === 0) client.send(`ATOMIC SET ${fillerKeys.join(' 1 SET ')} 1`, done);
+    else this.#as(user, client, done, () => this.#write(user, client, done, `DEL ${fillerKeys.join(' DEL ')} `));
   }
 
   /** Sends a command about a recent write, and passes its reply on unless it is an error. */
