@@ -136,19 +136,20 @@ describe('a change', () => {
 
   it('has its own author among the writes of other users in one entry', async () => {
     const { cluster, ask, changes, revision } = await scene();
-    const users = ['ann', 'bob', 'ann'];
-    await ask(...users.map((user) => `ACL SETUSER ${user} on >secret allkeys +@all`));
+    const users = Array.from({ length: 30 }, (_, i) => (i % 3 === 0 ? 'ann' : 'bob'));
+    await ask(...['ann', 'bob'].map((user) => `ACL SETUSER ${user} on >secret allkeys +@all`));
     const clients = users.map(() => cluster.client(cluster.node(1)));
     for (const [i, client] of clients.entries()) await client.ask(`AUTH ${users[i]} secret`);
     const [start, { applied }] = [await revision(), storeOf(cluster.node(1))];
-    for (const [i, client] of clients.entries()) client.send(`SET h/${i} 1`, () => {});
+    // Commands that arrive while a node is busy share an entry.
+    cluster.node(1).host.pause();
+    for (const [i, client] of clients.entries()) client.send(`SET h/${i} ${users[i]}`, () => {});
+    await cluster.sleep(20);
+    cluster.node(1).host.resume();
     await cluster.until(() => clients.every(({ waiting }) => waiting === 0));
-    expect(storeOf(cluster.node(1)).applied - applied).toBeLessThan(3);
-    expect((await changes(start)).map(({ key, author }) => key + author).sort()).toEqual([
-      'h/0ann',
-      'h/1bob',
-      'h/2ann',
-    ]);
+    expect(storeOf(cluster.node(1)).applied - applied).toBeLessThan(users.length / 2);
+    const found = await changes(start);
+    expect([found.length, found.filter(({ value, author }) => value !== author)]).toEqual([users.length, []]);
   });
 
   it('keeps a string of 2 MiB, and only the fact of a longer one', async () => {
