@@ -113,6 +113,7 @@ describe('reading', () => {
       const calls = [all(history.versions('q')), history.get('q', 1), history.diff('', 1), history.revert('p', 1)];
       for (const outcome of await Promise.allSettled(calls))
         expect(outcome).toMatchObject({ reason: rejection('no-history', /history add/) });
+      await expect(history.trim('q/', new Date(0))).rejects.toMatchObject(rejection('no-history'));
       // Milliseconds that are taken for a revision must not erase everything.
       await expect(history.trim('p/', 1_700_000_000_000)).rejects.toMatchObject(rejection('failed'));
       expect(await history.get('p/a', revision)).toBe('1');

@@ -27,6 +27,14 @@ it('restores values and deadlines as one change of its user, and can itself be r
   await expectAgreement();
 });
 
+it('restores a deadline if nothing else has changed', async () => {
+  const { ask, pipeline, revision } = await scene();
+  await ask('SET h/a 1', 'SET h/b 1 EX 1000');
+  const start = await revision();
+  await ask('EXPIRE h/a 50', 'PERSIST h/b');
+  expect(await pipeline(`REVERT h/ h0 ${start}`, 'TTL h/a', 'TTL h/b')).toEqual([2, -1, 1000]);
+});
+
 it('deletes a key whose old deadline has passed, as its diff says', async () => {
   const { cluster, ask, revision, diff } = await scene();
   await ask('SET h/a old PX 500');
@@ -69,6 +77,13 @@ it('fails if a key has changed since the diff, and does nothing', async () => {
   expect(await ask(`REVERT h/a h/b ${start} IFUNCHANGED ${shown}`)).toBe(1);
 });
 
+it('fails for a change between IFUNCHANGED and a later revision to restore', async () => {
+  const { ask, revision } = await scene();
+  const shown = await revision();
+  await ask('SET h/a 1');
+  expect(await ask(`REVERT h/ h0 ${await revision()} IFUNCHANGED ${shown}`)).toMatch(/^ERR conflict "h\/a"/);
+});
+
 it('refuses contents that are not kept, and does nothing', async () => {
   const { ask, revision, diff } = await scene();
   await ask('HSET h/z f 1');
@@ -87,6 +102,14 @@ it('reverts a table with indexes only as a whole', async () => {
   expect(await ask(`REVERT h/t#r/ h/t#r0 ${start}`)).toMatch(/belongs to a table .* Revert the prefix "h\/t#"/);
   expect(await ask(`REVERT h/u#r/ h/w ${start}`)).toBe(2);
   expect(await ask(`REVERT h/t# h/t$ ${start}`)).toBe(2);
+});
+
+it('does not bring back the catalog of a deleted table without its records', async () => {
+  const { ask, revision } = await scene();
+  await ask('SET h/t#catalog {"format":1,"indexes":[{"token":"x"}]}', 'MSET h/t#r/1 {} h/t#i/x/0#s1# 1');
+  const start = await revision();
+  await ask('DEL h/t#catalog h/t#r/1 h/t#i/x/0#s1#');
+  expect(await ask(`REVERT h/t# h/t#r ${start}`)).toMatch(/belongs to a table/);
 });
 
 it.each(['REVERT', 'FLUSHALL'])('%s of 12,000 keys is atomic beside a writer of the same keys', async (verb) => {
