@@ -196,7 +196,7 @@ it('RANGE refuses SIZES with values, and in a transaction', async () => {
 it('lock stores the host, pid and label of its holder', async () => {
   const cli = '"$NODE" "$MAIN" cli --at "$DISTRIBUTED_AT"';
   const page = await shell(`echo RANGE named namee VALUES | d lock named --label May -- ${cli}`);
-  expect(JSON.parse(page).entries[0][1]).toMatch(/^\d{16} holder:\{"host":".+","pid":\d+,"label":"May"\}$/);
+  expect(JSON.parse(page).entries[0][1]).toMatch(/^\d{16} holder:\{"host":".+","pid":\d+,"label":"May","permits":1\}$/);
 });
 
 it('set --if-revision writes only at that revision', async () => {
@@ -222,7 +222,9 @@ it('locks shows the holders and waiters of a semaphore, and releases only the on
   );
   expect(await shell('d locks pool --release; echo $?')).toMatch(/2 holders; choose one with --token\n2\n$/);
   const release = `d locks pool --release --token ${tokens[0]}`;
-  expect(await shell(`${release}; ${release}; echo $?`)).toMatch(/^name +token +state.*\npool +\d+ +released\n1\n$/);
+  expect(await shell(`${release}; ${release}; echo $?`)).toMatch(
+    /^name +token +state.*\npool +\d+ +released +me\n1\n$/,
+  );
   expect(await acquire(3)).toMatch(/^\[/);
 });
 
