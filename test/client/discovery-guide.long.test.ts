@@ -1,4 +1,5 @@
 /** The programs of docs/guides/service-discovery.md and docs/reference/{commands,locks}.md, against three nodes. */
+import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -13,6 +14,7 @@ let cluster: Cluster;
 let env: Record<string, string>;
 
 beforeAll(async () => {
+  execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const restPort = await freePort();
   cluster = await Cluster.start({ args: (id) => (id === 1 ? ['--rest-port', `${restPort}`] : []) });
   writeFileSync(join(cluster.directory, 'distributed'), `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"\n`, {
