@@ -96,6 +96,14 @@ describe('a cluster of three in a simulated world', () => {
     }
   });
 
+  it.each(['line', 'resp'] as const)('a starting node without a leader times out a %s write', async (protocol) => {
+    const cluster = new SimCluster('no leader yet', ['wasm', 'wasm', 'wasm']);
+    const one = cluster.node(1);
+    cluster.start(one);
+    await cluster.sleep(1_000);
+    expect(await cluster.client(one, protocol).ask('SET a 1')).toMatch(/^ERR (no-leader|CLUSTERDOWN) /);
+  });
+
   it('refuses to start a member at an address other than its recorded one', async () => {
     const { cluster, nodes } = three('misplaced');
     const [one, two] = nodes;
