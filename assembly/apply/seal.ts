@@ -14,11 +14,13 @@
  *      0  space for the leader's header, zeros
  *     64  payload: origin (24 bytes), u64 sequence, u32 commands, u32 0
  */
-import { asPayload, PAYLOAD_HEADER } from './apply';
+import { asPayload, PAYLOAD_HEADER, versionInForce } from './apply';
+import { asOperation } from './operations/step-format';
 import { ownOrigin } from './origins';
 import { Err } from './errors';
 import { enqueue, giveUpSealed, giveUpUnsealed, lastSequence, nextSequence } from './undecided';
-import { MAX_CARRIED, MAX_PERSISTS, MAX_SESSIONS } from './validate';
+import { HEAD, MAX_CARRIED, MAX_PERSISTS, MAX_SESSIONS, operationBytes } from './validate';
+import { HISTORY_VERSION, Op } from '../format';
 import { ARGS_BASE, F_CHANNEL, F_ENTRY, SEAL_STATE, STAGE_SIZE } from '../layout';
 import { crc32c } from '../memory/crc';
 import { Channel, channelAt, fronts } from '../memory/fronts';
@@ -84,6 +86,7 @@ export function seal(): u32 {
     const frontIndex = (firstFront + i) % frontCount;
     const channel = channelAt(frontIndex);
     if (!channel || channel.commands == 0) continue;
+    if (channel.hasAuthor != 0 && versionInForce() < HISTORY_VERSION) dropAuthors(channel);
     bytes += channel.bytes;
     persists += channel.persists;
     sessions += channel.sessions;
@@ -105,9 +108,30 @@ export function seal(): u32 {
   return parts;
 }
 
+function entryOf(channel: Channel): u32 {
+  return <u32>(<usize>addressOf(channel) - F_CHANNEL + F_ENTRY);
+}
+
+/** Removes the AUTHORs from a front's open entry, which they would make malformed. */
+function dropAuthors(channel: Channel): void {
+  const start = entryOf(channel) + OPERATIONS;
+  let to = start;
+  for (let at = start; at < start + channel.bytes;) {
+    const code = <u32>asOperation(at).code;
+    const bytes = code == Op.COMMIT ? HEAD + asOperation(at).valueLength : operationBytes(at);
+    if (code != Op.AUTHOR) {
+      memory.copy(to, at, bytes);
+      to += bytes;
+    }
+    at += bytes;
+  }
+  channel.bytes = to - start;
+  channel.hasAuthor = channel.isAuthorCurrent = 0;
+}
+
 /** Records the address and size of a front's operations as part `i`. Part 0 also includes the headers. */
 function addPart(i: u32, channel: Channel): void {
-  const entry = <u32>(<usize>addressOf(channel) - F_CHANNEL + F_ENTRY);
+  const entry = entryOf(channel);
   const bytes = channel.bytes;
   partAt(i).address = i == 0 ? entry : entry + OPERATIONS;
   partAt(i).bytes = i == 0 ? OPERATIONS + bytes : bytes;

@@ -41,7 +41,8 @@ export const READER_FOUND = offsetof<ReaderSlot>('foundRevision');
 export const READER_RECORDS: u32 = 0x000400;
 export const READER_KEYS: u32 = 0x010000;
 export const READER_RESULTS: u32 = 0x110000;
-export const READER_SLOT_SIZE: u32 = 0x310000;
+/** The values hold the longest one, a version of 2 MiB in a history, between two of the longest keys. */
+export const READER_SLOT_SIZE: u32 = 0x340000;
 
 /** Allocates a reader slot; 0 if out of memory. It is never freed, because its thread may still write to it. */
 export function newReaderSlot(): u32 {

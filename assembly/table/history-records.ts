@@ -30,6 +30,7 @@ class PastState {
   deadline: u64;
 }
 const PAST_HEAD = <u32>offsetof<PastState>();
+const MAX_KEY_BYTES: u32 = 16 << 10;
 const ABSENT: u8 = 254;
 const NOT_KEPT: u8 = 255;
 
@@ -43,7 +44,7 @@ class KeyCounters {
 
 
 @unmanaged
-class Floor {
+class RevisionMark {
   revision: u64;
   date: u64;
 }
@@ -62,6 +63,7 @@ export function recordsOfChange(
   const key = changed.key;
   const keyLen = changed.keyLength;
   const id = declarationOf(key, keyLen);
+  if (keyLen > MAX_KEY_BYTES) return prepend(newMark(id, ascii('u'), revision), none<RecordHeader>(), revision);
   const isFull = min(history.spaceBytes, history.residentSpaceBytes) < 0;
 
   let first = newHidden(id, ascii('s'), keyLen, <u32>offsetof<KeyCounters>());
@@ -78,7 +80,7 @@ export function recordsOfChange(
   if ((continues || history.isLeasing != 0) && (!!stored || !isFull)) prepend(first, none<RecordHeader>(), revision);
   else if (stored) first.keyWord |= FLAG_DELETED;
   else first = discard(first, none<RecordHeader>());
-  if (isFull) return prepend(newFloor(id, revision), first, revision);
+  if (isFull) return prepend(newMark(id, ascii('f'), revision), first, revision);
 
   const change = newHidden(id, ascii('c'), 8 + keyLen, 0);
   store<u64>(change.key + KEY_HEAD, bswap(revision));
@@ -109,7 +111,7 @@ export function recordsOfChange(
 export function missingFloors(revision: u64): RecordHeader {
   let first = none<RecordHeader>();
   for (let i: u32 = 0; i < history.count; i++) {
-    const floor = newFloor(declaration(i).id, revision);
+    const floor = newMark(declaration(i).id, ascii('f'), revision);
     first = storedAs(floor) ? discard(floor, first) : prepend(floor, first, revision);
   }
   return first;
@@ -130,10 +132,10 @@ function newHidden(id: u32, letter: u32, restBytes: u32, valueLen: u32): RecordH
   return record;
 }
 
-function newFloor(id: u32, revision: u64): RecordHeader {
-  const record = newHidden(id, ascii('f'), 0, <u32>offsetof<Floor>());
-  changetype<Floor>(record.value).revision = revision;
-  changetype<Floor>(record.value).date = history.wall;
+function newMark(id: u32, letter: u32, revision: u64): RecordHeader {
+  const record = newHidden(id, letter, 0, <u32>offsetof<RevisionMark>());
+  changetype<RevisionMark>(record.value).revision = revision;
+  changetype<RevisionMark>(record.value).date = history.wall;
   return record;
 }
 

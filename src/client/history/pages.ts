@@ -103,10 +103,10 @@ export async function* diffPages(read: Read, { from, to }: KeyRange, since: numb
 }
 
 /** Yields the changes after a revision, up to the present. A page ends with a whole `revision`. */
-export async function* changePages(read: Read, { from, to }: KeyRange, after: number) {
+export async function* changePages(read: Read, { from, to }: KeyRange, after: number, ...flags: 'COMPLETE'[]) {
   let unfinished: StoredChange[] = [];
   for (let cursor: Word[] = [`${after}`]; ; ) {
-    const page = changePageOf(await read(['HISTORY', 'CHANGES', from, to, ...cursor, ...limitOf()]));
+    const page = changePageOf(await read(['HISTORY', 'CHANGES', from, to, ...cursor, ...flags, ...limitOf()]));
     const revision = page.key === null ? page.revision : page.revision - 1;
     const changes = revision > after ? unfinished : [];
     if (revision > after) unfinished = [];

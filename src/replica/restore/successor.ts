@@ -179,9 +179,8 @@ async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, p
   const nowMs = clock.wall();
   const limit = limitBytes ?? oldStats.limitBytes;
   const revision = start?.revision ?? firstRevision(nowMs, oldStats.revision, dateMs);
-  const gaps = declarationsIn(store).list.map(
-    ({ id }): AddedRecord => [spaceOf(id, 'g') + be64(revision), Buffer.from(le64(oldStats.revision), 'latin1'), 0],
-  );
+  const gap = Buffer.from([oldStats.revision, dateMs, nowMs].map(le64).join(''), 'latin1');
+  const gaps = declarationsIn(store).list.map(({ id }): AddedRecord => [spaceOf(id, 'g') + be64(revision), gap, 0]);
   const { size, chunks, ...rewritten } = rewrite(store, {
     revision,
     logTimeMs: store.logTime + (nowMs - dateMs),

@@ -41,6 +41,16 @@ describe('where the ring has run out', () => {
       { options: { changeRingBytes: 4 << 20 } },
     ));
 
+  it('a watch resets rather than miss a key that is too long for a history', () =>
+    withHistory(async (db, cluster) => {
+      const after = await write(db, { 'p/a': '1' });
+      await db.set(`p/${'k'.repeat(17_000)}`, '1');
+      await overflowRing(db);
+      const watch = collect(db.watch('p/', { after }));
+      await cluster.until(() => watch.items.length >= 3);
+      expect(watch.items.map(({ type }) => type)).toEqual(['reset', 'set', 'set']);
+    }, tinyRing));
+
   it('a mirror shows only whole transactions, and does not load again', () =>
     withHistory(async (db, cluster) => {
       await write(db, manyOf('0'));

@@ -18,6 +18,7 @@ it('a restore keeps the history, and refuses to read the revisions that it has l
   expect(JSON.parse((await runProgram(['backup', 'verify', file, '--json'])).stdout)).toMatchObject({ keys: 2 });
   expect((await runProgram(['export', '--at', node.address])).stdout.trim().split('\n')).toHaveLength(2);
   const lost = await write('lost');
+  const lostAt = Date.now();
   await node.kill();
   removeDirectory(node.directory);
   expect(await runProgram(['backup', 'restore', file, '--data-dir', node.directory])).toMatchObject({ code: 0 });
@@ -27,6 +28,7 @@ it('a restore keeps the history, and refuses to read the revisions that it has l
   const { versions } = JSON.parse(await ask('HISTORY KEY h/a')) as { versions: { value: string }[] };
   expect(versions.map(({ value }) => value)).toEqual(['restored', 'saved', 'first']);
   expect(await ask(`HISTORY RANGE h/ h0 ${lost}`)).toMatch(/^ERR compacted a restore has lost the changes after/);
+  expect(await ask(`HISTORY DATE h/ ${lostAt}`)).toMatch(/^ERR compacted a restore has lost/);
   const page = JSON.parse(await ask(`HISTORY CHANGES h/ h0 ${first}`));
   expect(page).toMatchObject({ key: '', changes: [{ revision: saved }] });
   const refusal = await ask(`HISTORY CHANGES h/ h0 ${page.revision} KEY ""`);

@@ -1,5 +1,7 @@
 /** What history records for each kind of write, and how HISTORY reads it back. */
 import { describe, expect, it } from 'vitest';
+import { HISTORY_VERSION } from '../../../src/protocol/data-versions.js';
+import { SimCluster } from '../../../src/sim/cluster.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import type { Command } from '../../server/clients/raw-client.js';
 import { change } from '../../support/sim-clusters.js';
@@ -170,6 +172,16 @@ describe('a change', () => {
     await ask(['SET', 'h/a', '\x01'.repeat(2 * 1024 ** 2)]);
     const reply = await cluster.ask(cluster.node(1), `CHANGES AFTER ${start} h/`);
     expect(reply).toMatch(/"changes":\[\["modify","h\/a","string",\d+\]\]/);
+    expect(await cluster.ask(cluster.node(1), 'RANGE h/ h0 REVISIONS')).toMatch(/"entries":\[\["h\/a",null,/);
+  });
+
+  it('of a key above 16 KiB is omitted, which COMPLETE refuses', async () => {
+    const { ask, revision, changes, expectAgreement } = await scene();
+    const start = await revision();
+    await ask(['SET', 'h/'.padEnd(16_385, 'k'), '1'], ['SET', 'h/'.padEnd(16_384, 'k'), '1']);
+    expect(await changes(start)).toHaveLength(1);
+    expect(await ask(`HISTORY CHANGES h/ h0 ${start} COMPLETE`)).toMatch(/^ERR compacted a key above 16 KiB/);
+    await expectAgreement();
   });
 
   it('is seen by a HISTORY that follows it in a pipeline', async () => {
@@ -259,4 +271,56 @@ it('refuses a prefix that overlaps another history or a cache, and the other way
   expect(await cache('c/')).toEqual({ done: true });
   expect((await request({ action: 'add', prefix: btoa('c/a') })).error).toMatch(/cache of "c\/"/);
   expect(await request({ action: 'add', prefix: btoa('c/'), database: 1 })).toEqual({ done: true });
+});
+
+describe('a write that reaches a node before it has replayed its log', () => {
+  async function writeAtStart(cluster: SimCluster): Promise<void> {
+    const node = cluster.node(2);
+    cluster.kill(node);
+    cluster.partition(node);
+    cluster.restart(node);
+    await cluster.until(() => node.running !== undefined);
+    const replies: (string | undefined)[] = [];
+    for (const line of ['SET h/a 1 PX 90000', 'ATOMIC SET h/b 1 DEL h/c', 'INCR h/c'])
+      cluster.client(node).send(line, (reply) => replies.push(reply));
+    await cluster.sleep(200);
+    cluster.heal();
+    await cluster.until(() => replies.length === 3);
+    expect(replies.filter((reply) => !/^(OK|\{"revision|\(integer\) 1)/.test(reply!))).toEqual([]);
+  }
+
+  it('has its author, although the node begins at an earlier data version', async () => {
+    const cluster = await upgraded();
+    for (const node of cluster.nodes) {
+      cluster.kill(node);
+      node.host.restart();
+      cluster.start(node, { maxDataVersion: HISTORY_VERSION });
+    }
+    await cluster.sleep(4_000);
+    expect(await change(cluster, { request: 'history', action: 'add', prefix: btoa('h/') })).toEqual({ done: true });
+    await writeAtStart(cluster);
+    const { versions } = connect(cluster);
+    expect([await versions('h/a'), await versions('h/b')]).toMatchObject([
+      [{ author: 'default' }],
+      [{ author: 'default' }],
+    ]);
+  });
+
+  it('takes effect while the data version is held', async () => {
+    await writeAtStart(await upgraded());
+  });
+
+  async function upgraded(): Promise<SimCluster> {
+    const cluster = new SimCluster('held', ['wasm', 'wasm', 'wasm'], { maxDataVersion: HISTORY_VERSION - 1 });
+    cluster.startAll();
+    expect(await cluster.ask(await cluster.leader(), 'SET a 1')).toBe('OK');
+    return cluster;
+  }
+});
+
+it.each(['SET a 1', `SET "${'\\udcff'.repeat(7)}" 1`])('a starting node without a leader answers %s', async (line) => {
+  const cluster = new SimCluster('alone', ['wasm', 'wasm', 'wasm']);
+  cluster.start(cluster.node(1));
+  await cluster.sleep(3_000);
+  expect(await cluster.ask(cluster.node(1), line)).toMatch(/^ERR no-leader/);
 });

@@ -149,3 +149,13 @@ it('takes effect once if it is sent again with its sequence', async () => {
   expect(await client.ask(`SEQ 1 REVERT h/ h0 ${start}`)).toBe('(integer) 1');
   expect(await ask('GET h/a')).toBe('2');
 });
+
+it('restores a string of 2 MiB under the longest key, which a long script can read too', async () => {
+  const { ask, revision } = await scene();
+  const [key, value] = ['h/'.padEnd(16_384, '\0'), 'v'.repeat(2 * 1024 ** 2)];
+  await ask(['SET', key, value]);
+  const start = await revision();
+  await ask(['SET', key, 'short']);
+  expect(await ask(`REVERT h/ h0 ${start}`)).toBe(1);
+  expect(await ask(['EVAL', "for i = 1, 3e6 do end return #redis.call('GET', KEYS[1])", '1', key])).toBe(value.length);
+});

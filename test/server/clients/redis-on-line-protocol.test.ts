@@ -51,7 +51,7 @@ it('gives every Redis command a one-line reply, and refuses them all with --stor
   const lines = [...redisLineCommands.values()].map(({ name, min }) => name + ' 1'.repeat(min));
   for (const [i, reply] of (await send(2, ...lines)).entries())
     expect(reply, lines[i]).toMatch(
-      /^([A-Z]+|\(nil\)|\(integer\) -?\d+|["[{].*|ERR (syntax|failed|no-script|wrong-type) .*)$/,
+      /^([A-Z]+|\(nil\)|\(integer\) -?\d+|["[{].*|ERR (syntax|failed|no-script|no-history|wrong-type) .*)$/,
     );
   for (const reply of await send(3, ...lines)) expect(reply).toMatch(/^ERR unsupported this node runs with --store js/);
 });
