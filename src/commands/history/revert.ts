@@ -62,7 +62,9 @@ export class Revert {
     const { reader } = this.scope;
     if (reader.nextChange(key, since) === undefined) return;
     if ([reader.at(key, since), reader.present(key)].some((state) => state && !state.isLeased))
-      throw new Failure(`ERR conflict ${shownKey(key)} has changed since revision ${since}; nothing was done`);
+      throw new Failure(
+        `ERR conflict this range has changed since revision ${since}, at ${shownKey(key)}; nothing was done`,
+      );
   }
 
   /** The records of a table and the entries of its indexes agree only if all of them go back together. */

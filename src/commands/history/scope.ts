@@ -31,7 +31,7 @@ const noHistory = new Failure(
   'ERR no-history these keys are not within one prefix that has a history; declare it: distributed history add PREFIX',
 );
 
-export const compacted = (why: string): Failure => new Failure(`ERR compacted ${why}`);
+export const compacted = (what: string): Failure => new Failure(`ERR compacted this history ${what}`);
 
 const endOfPrefix = ({ prefix }: Declaration): string =>
   databaseOf(prefix) === 0 ? endOf(prefix) || databaseZeroEnd : endOf(prefix);
@@ -70,8 +70,8 @@ export class Scope {
   }
 
   checked(revision: number): number {
-    if (revision < this.floor) throw compacted(`this history begins at revision ${this.floor}`);
-    if (revision > this.newest) throw compacted(`this cluster has only reached revision ${this.newest}`);
+    if (revision < this.floor) throw compacted(`begins at revision ${this.floor}`);
+    if (revision > this.newest) throw compacted(`has only reached revision ${this.newest}`);
     const gap = this.reader.gapAfter(revision);
     if (gap && gap.last < revision) throw lostIn(gap.last, gap.next);
     return revision;
@@ -79,4 +79,4 @@ export class Scope {
 }
 
 export const lostIn = (last: number, next: number): Failure =>
-  compacted(`a restore has lost the changes after revision ${last}; the history continues at ${next}`);
+  compacted(`has lost the changes after revision ${last} in a restore; it continues at ${next}`);

@@ -33,18 +33,17 @@ const codeByRespCode: ReadonlyMap<string, string> = new Map([
   ['WRONGTYPE', 'wrong-type'],
 ]);
 
-const historyCodes = ['compacted', 'no-history', 'conflict'];
-
 /** Errors that begin like this have the same text in both protocols. */
 const sharedCodes = [
-  ...['session', 'order', 'unsupported', 'too-large', ...historyCodes].map((code) => `ERR ${code} `),
+  ...['session', 'order', 'unsupported', 'too-large'].map((code) => `ERR ${code} `),
   ...['timeout', 'stopping', 'lost'].map((code) => `UNKNOWN ${code} `),
+  ...['ERR no-history ', 'ERR compacted this history ', 'ERR conflict this range '],
 ];
 
-/** These codes describe the node, the session or a history. Most make a client send the command again. */
+/** These codes describe the node or the session. Most make a client send the command again. */
 const nodeCodes = [
   'UNKNOWN ',
-  ...['no-leader', 'timeout', 'stopping', 'lost', 'disk-full', 'session', 'order', 'unsupported', ...historyCodes].map(
+  ...['no-leader', 'timeout', 'stopping', 'lost', 'disk-full', 'session', 'order', 'unsupported'].map(
     (code) => `ERR ${code} `,
   ),
 ];

@@ -27,8 +27,8 @@ it('a restore keeps the history, and refuses to read the revisions that it has l
 
   const { versions } = JSON.parse(await ask('HISTORY KEY h/a')) as { versions: { value: string }[] };
   expect(versions.map(({ value }) => value)).toEqual(['restored', 'saved', 'first']);
-  expect(await ask(`HISTORY RANGE h/ h0 ${lost}`)).toMatch(/^ERR compacted a restore has lost the changes after/);
-  expect(await ask(`HISTORY DATE h/ ${lostAt}`)).toMatch(/^ERR compacted a restore has lost/);
+  expect(await ask(`HISTORY RANGE h/ h0 ${lost}`)).toMatch(/^ERR compacted this history has lost the changes after/);
+  expect(await ask(`HISTORY DATE h/ ${lostAt}`)).toMatch(/^ERR compacted this history has lost/);
   const page = JSON.parse(await ask(`HISTORY CHANGES h/ h0 ${first}`));
   expect(page).toMatchObject({ key: '', changes: [{ revision: saved }] });
   const refusal = await ask(`HISTORY CHANGES h/ h0 ${page.revision} KEY ""`);

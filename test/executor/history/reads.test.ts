@@ -180,7 +180,9 @@ describe('a change', () => {
     const start = await revision();
     await ask(['SET', 'h/'.padEnd(16_385, 'k'), '1'], ['SET', 'h/'.padEnd(16_384, 'k'), '1']);
     expect(await changes(start)).toHaveLength(1);
-    expect(await ask(`HISTORY CHANGES h/ h0 ${start} COMPLETE`)).toMatch(/^ERR compacted a key above 16 KiB/);
+    expect(await ask(`HISTORY CHANGES h/ h0 ${start} COMPLETE`)).toMatch(
+      /^ERR compacted this history omits a key above 16 KiB/,
+    );
     await expectAgreement();
   });
 
@@ -222,7 +224,7 @@ it.each([
   ['HISTORY KEY other', /^ERR no-history .*distributed history add/],
   ['HISTORY RANGE h/ i 999', /^ERR no-history /],
   ['HISTORY RANGE h/ h0 1', /^ERR compacted this history begins at revision \d+/],
-  ['HISTORY DIFF h/ h0 999999', /^ERR compacted this cluster has only reached/],
+  ['HISTORY DIFF h/ h0 999999', /^ERR compacted this history has only reached/],
   ['REVERT h/ h0 1', /^ERR compacted /],
   ['REVERT a b 1', /^ERR no-history /],
   ['HISTORY SHOW h/a', /HISTORY takes LIST, KEY/],

@@ -72,7 +72,9 @@ it('fails if a key has changed since the diff, and does nothing', async () => {
   const shown = await revision();
   await ask('SET h/b 1');
   const command = `REVERT h/ h0 ${start} IFUNCHANGED ${shown}`;
-  expect(await cluster.ask(cluster.node(2), command)).toMatch(/^ERR conflict "h\/b" has changed since revision/);
+  expect(await cluster.ask(cluster.node(2), command)).toMatch(
+    /^ERR conflict this range has changed since revision \d+, at "h\/b"/,
+  );
   expect(await ask('EXISTS h/a h/b')).toBe(2);
   expect(await ask(`REVERT h/a h/b ${start} IFUNCHANGED ${shown}`)).toBe(1);
 });
@@ -81,7 +83,7 @@ it('fails for a change between IFUNCHANGED and a later revision to restore', asy
   const { ask, revision } = await scene();
   const shown = await revision();
   await ask('SET h/a 1');
-  expect(await ask(`REVERT h/ h0 ${await revision()} IFUNCHANGED ${shown}`)).toMatch(/^ERR conflict "h\/a"/);
+  expect(await ask(`REVERT h/ h0 ${await revision()} IFUNCHANGED ${shown}`)).toMatch(/^ERR conflict .* at "h\/a"/);
 });
 
 it('refuses contents that are not kept, and does nothing', async () => {
