@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Command } from '../../server/clients/raw-client.js';
 import { change } from '../../support/sim-clusters.js';
-import { scene, storeOf } from './support.js';
+import { connect, scene, storeOf } from './support.js';
 
 const MIB = 1024 ** 2;
 const sets = (count: number, value: string, first = 0): Command[] =>
@@ -53,6 +53,27 @@ it('forgets changes at once when told to, and erases them', async () => {
   await cluster.sleep(100);
   expect((await list())[0]!.bytes).toBeLessThan(1_000);
   expect((await request({ action: 'trim', before: 1e9 })).error).toMatch(/only reached revision/);
+});
+
+it('keeps the state at its floor, and a deletion just after it with its old value, through a restart', async () => {
+  const { cluster, request, ask, revision } = await scene({ keepMs: 600_000, maxBytes: MIB });
+  expect(await request({ action: 'trim', before: await revision() })).toEqual({ done: true });
+  await ask('MSET h/same 1 h/gone 1 h/last 1', 'DEL h/gone');
+  const floor = await revision();
+  await ask('DEL h/last');
+  expect(await request({ action: 'trim', before: floor })).toEqual({ done: true });
+  await cluster.sleep(100);
+  const last = await revision();
+  for (const node of cluster.nodes) cluster.kill(node);
+  for (const node of cluster.nodes) cluster.restart(node);
+  await cluster.leader();
+  const reader = connect(cluster);
+  expect(await reader.revision()).toBe(last);
+  expect(await reader.list()).toMatchObject([{ floor, keepMs: 600_000, maxBytes: MIB }]);
+  expect(await reader.stateAt(floor)).toEqual({ 'h/last': '1', 'h/same': '1' });
+  expect(await reader.changes(floor)).toMatchObject([{ key: 'h/last', type: 'delete', previous: '1' }]);
+  expect(await reader.ask(`HISTORY RANGE h/same h/t ${floor - 1}`)).toMatch(/^ERR compacted/);
+  expect(await reader.ask(`REVERT h/ h0 ${floor}`, 'MGET h/gone h/last h/same')).toEqual([null, '1', '1']);
 });
 
 it('erases a removed history, and begins a new one without its changes', async () => {
