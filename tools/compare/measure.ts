@@ -132,7 +132,12 @@ function startBackground({ clients, pipeline, script }: BackgroundLoad, load: Lo
   });
 }
 
-function loadOf(server: ServiceName, { targets }: Service, work: Work, options: MeasureOptions): LoadOptions {
+export function loadOf(
+  server: ServiceName,
+  { targets }: Service,
+  work: Work,
+  options: Pick<MeasureOptions, 'seconds'>,
+): LoadOptions {
   const { clients, pipeline = 1, valueSize = DEFAULT_VALUE, rate, protocol = protocolOf(server), command } = work;
   const keys = Math.max(1, Math.min(MAX_KEYS, Math.floor(MAX_DATA / valueSize)));
   return {

@@ -1,36 +1,19 @@
 /** A cache on three nodes: its hit rate beside Redis' `allkeys-lru`, and what evicting costs a SET. */
-import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../../../src/client/client.js';
-import { type ClusterRequest, encodeRequest } from '../../../src/protocol/cluster.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import { logicalSize } from '../../../src/store/store.js';
 import { outputOf, redisCli } from '../programs.js';
 import { medianRateText } from '../text.js';
-import { measureAlternately, type Scenario } from './scenario.js';
+import { administer, measureAlternately, type Scenario } from './scenario.js';
 
 const MIB = 1024 ** 2;
 const keys = 200_000;
 const zipfExponent = 0.99;
 const value = 'v'.repeat(100);
 const batch = 200;
-
-async function administer(leader: Address, request: ClusterRequest): Promise<void> {
-  for (; ; await sleep(100)) {
-    const socket = connect(leader);
-    socket.write(encodeRequest(request));
-    const answer = JSON.parse(String(await once(socket, 'data'))) as {
-      error?: string;
-      again?: boolean;
-      leader?: string;
-    };
-    socket.destroy();
-    if (answer.error === undefined) return;
-    if (!answer.again || answer.leader) throw new Error(answer.error);
-  }
-}
 
 /** A connection that sends one pipeline at a time. */
 function pipelineTo(at: Address) {
