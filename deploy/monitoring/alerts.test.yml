@@ -221,6 +221,30 @@ tests:
             exp_annotations: { summary: 'The keys of distributed are near their limit.' }
   - interval: 1m
     input_series:
+      - series: 'distributed_history_bytes{job="distributed", instance="n1", history="0:c/"}'
+        values: '99x10'
+      - series: 'distributed_history_limit_bytes{job="distributed", instance="n1", history="0:c/"}'
+        values: '100x10'
+      - series: 'distributed_history_keep_seconds{job="distributed", instance="n1", history="0:c/"}'
+        values: '86400x10'
+      - series: 'distributed_history_oldest_timestamp_seconds{job="distributed", instance="n1", history="0:c/"}'
+        values: '1x10'
+      - series: 'distributed_history_bytes{job="distributed-healthy", instance="n1", history="0:c/"}'
+        values: '99x10'
+      - series: 'distributed_history_limit_bytes{job="distributed-healthy", instance="n1", history="0:c/"}'
+        values: '100x10'
+      - series: 'distributed_history_keep_seconds{job="distributed-healthy", instance="n1", history="0:c/"}'
+        values: '300x10'
+      - series: 'distributed_history_oldest_timestamp_seconds{job="distributed-healthy", instance="n1", history="0:c/"}'
+        values: '1x10'
+    alert_rule_test:
+      - alertname: DistributedHistoryTooShort
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, history: '0:c/' }
+            exp_annotations: { summary: 'The history 0:c/ is full, and forgets changes early.' }
+  - interval: 1m
+    input_series:
       - { series: 'distributed_disk_free_bytes{job="distributed", instance="n1"}', values: '1000000000x10' }
       - { series: 'distributed_memory_logical_bytes{job="distributed", instance="n1"}', values: '500000000x10' }
       - { series: 'distributed_disk_free_bytes{job="distributed-healthy", instance="n1"}', values: '1000000000x10' }
@@ -305,27 +329,3 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: distributed }
             exp_annotations: { summary: 'Members of distributed have held different data.' }
-  - interval: 1m
-    input_series:
-      - series: 'distributed_history_bytes{job="distributed", instance="n1", history="0:c/"}'
-        values: '99x10'
-      - series: 'distributed_history_limit_bytes{job="distributed", instance="n1", history="0:c/"}'
-        values: '100x10'
-      - series: 'distributed_history_keep_seconds{job="distributed", instance="n1", history="0:c/"}'
-        values: '86400x10'
-      - series: 'distributed_history_oldest_timestamp_seconds{job="distributed", instance="n1", history="0:c/"}'
-        values: '1x10'
-      - series: 'distributed_history_bytes{job="distributed-healthy", instance="n1", history="0:c/"}'
-        values: '99x10'
-      - series: 'distributed_history_limit_bytes{job="distributed-healthy", instance="n1", history="0:c/"}'
-        values: '100x10'
-      - series: 'distributed_history_keep_seconds{job="distributed-healthy", instance="n1", history="0:c/"}'
-        values: '300x10'
-      - series: 'distributed_history_oldest_timestamp_seconds{job="distributed-healthy", instance="n1", history="0:c/"}'
-        values: '1x10'
-    alert_rule_test:
-      - alertname: DistributedHistoryTooShort
-        eval_time: 10m
-        exp_alerts:
-          - exp_labels: { severity: warning, job: distributed, history: '0:c/' }
-            exp_annotations: { summary: 'The history 0:c/ is full, and forgets changes early.' }
