@@ -57,6 +57,16 @@ async function withMistake(prefix: string) {
 }
 
 describe('a declaration', () => {
+  it('says that a wider one covers it, and changes no limit of that one', async () => {
+    await output('history add wide/ --keep 7d');
+    const covered = has('"wide/part/" is already covered by the history of "wide/"');
+    expect(await run('history add wide/part/')).toMatchObject({ code: 0, stderr: covered, stdout: has('for 7d') });
+    expect(await run('history add wide/part/ --keep 1d')).toMatchObject({ code: 3, stderr: covered });
+    expect(await run('history remove wide/part/ --yes')).toMatchObject({ code: 3, stderr: has('no history') });
+    expect(await objects('history list')).toMatchObject([{ keepMs: 7 * 86_400_000 }]);
+    await output('history remove wide/ --yes');
+  });
+
   it('is added, listed, shown in the status, and removed only with consent', async () => {
     expect(await run('history list')).toMatchObject({ code: 0, stdout: '', stderr: has('history add PREFIX') });
     expect(await output('status')).not.toContain('history');
