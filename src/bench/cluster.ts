@@ -17,14 +17,14 @@
  */
 import type { Address } from '../client/address.js';
 import { Connection } from '../client/connection.js';
-import { loginFor, useLogin } from '../client/login.js';
-import { defaultTls, useTls } from '../client/tls.js';
+import { loginFor } from '../client/login.js';
+import { defaultTls } from '../client/tls.js';
 import type { LoadOptions, LoadResult } from './load.js';
 import { runLoadProcesses } from './load-process.js';
 import { freePorts, type NodeCounters, startBare, startCluster, statusOf } from './local-cluster.js';
 import { type Machine, machine, machineLine } from './machine.js';
-import type { Service } from './program.js';
 import { formatCompact, median, progress, table } from './statistics.js';
+import type { nodeStores } from './store-nodes.js';
 
 export interface BenchClusterOptions
   extends Pick<LoadOptions, 'clients' | 'pipeline' | 'readRatio' | 'seconds' | 'valueSize' | 'keys'> {
@@ -32,6 +32,8 @@ export interface BenchClusterOptions
   readonly baseline?: boolean;
   /** Also measure a cluster with TLS and a user, alternating with the plain cluster. Only for local clusters. */
   readonly secure?: boolean;
+  /** The store of local nodes. */
+  readonly store?: (typeof nodeStores)[number];
   /** Print the report as JSON. */
   readonly json?: boolean;
 }
@@ -69,7 +71,8 @@ interface ClusterReport extends Omit<BenchClusterOptions, 'seconds'> {
   readonly ratio: number | null;
   /** Throughput of the cluster with TLS and a user, divided by the plain cluster's; null if not measured. */
   readonly secureRatio: number | null;
-  readonly counters: CountersCheck;
+  /** Null if a node did not answer at the end. */
+  readonly counters: CountersCheck | null;
 }
 
 const WARMUP_SECONDS = 1;
@@ -79,28 +82,31 @@ const SETTLE_MS = 10_000;
 
 /**
  * Measures and prints the report. Without any node in `addresses`, starts three local ones, and stops them at the end.
- * Rejects if a node cannot be reached.
+ * Rejects if a node cannot be reached, but first prints what it has measured.
  */
 export async function benchCluster(
   addresses: readonly Address[],
   options: BenchClusterOptions,
   ownKeys?: OwnKeys,
 ): Promise<void> {
-  const { clients, pipeline, readRatio, seconds, valueSize, keys, baseline, secure, json } = options;
+  const { clients, pipeline, readRatio, seconds, valueSize, keys, baseline, secure, store = 'wasm', json } = options;
   const settings = { clients, pipeline, readRatio, valueSize, keys };
   const load = { ...settings, seconds, warmupSeconds: WARMUP_SECONDS, ...(ownKeys && { prefix: ownKeys.prefix }) };
   const signal = ownKeys?.signal;
   let mayHaveWritten = false;
-  const localCluster = addresses.length === 0 ? await startPlainCluster() : undefined;
+  const flags = ['--store', store];
+  if (addresses.length === 0) progress('starting three local nodes');
+  const localCluster = addresses.length === 0 ? await startCluster({ flags }) : undefined;
   if (secure) progress('starting three local nodes with TLS');
-  const secureCluster = secure ? await startCluster({ tls: true, user: true }) : undefined;
+  const secureCluster = secure ? await startCluster({ tls: true, user: true, flags }) : undefined;
   const bareServer = baseline ? await startBare(await freePorts(1)) : undefined;
+  const runs: ClusterRun[] = [];
+  let counters: CountersCheck | null = null;
   try {
     const tls = defaultTls();
     await Promise.all(addresses.map((address) => Connection.checkedLogin(address)));
     const targets = (localCluster?.targets ?? addresses).map((target) => ({ ...target, tls, ...loginFor(target) }));
     const checkCounters = await watchCounters(targets);
-    const runs: ClusterRun[] = [];
     mayHaveWritten = true;
     for (let round = 0; round < (bareServer || secureCluster ? 2 : 1); round++) {
       const isFirst = round === 0;
@@ -111,26 +117,22 @@ export async function benchCluster(
       if (bareServer)
         runs.push(await measure('bare', { ...load, targets: bareServer.targets, preload: false }, signal));
     }
-    const counters = await checkCounters(runs.filter((run) => run.target === 'cluster'));
-    const [ratio, secureRatio] = [ratioOf(runs, 'cluster', 'bare'), ratioOf(runs, 'secure', 'cluster')];
-    const report = { machine: machine(), ...settings, runs, ratio, secureRatio, counters };
-    process.stdout.write(json ? `${JSON.stringify(report)}\n` : formatClusterReport(report));
+    counters = await checkCounters(
+      runs.filter((run) => run.target === 'cluster'),
+      clients,
+    );
   } catch (error) {
     if (!signal?.aborted) throw error;
   } finally {
+    const [ratio, secureRatio] = [ratioOf(runs, 'cluster', 'bare'), ratioOf(runs, 'secure', 'cluster')];
+    const report = { machine: machine(), ...settings, runs, ratio, secureRatio, counters };
+    if (runs.length > 0 && !signal?.aborted)
+      process.stdout.write(json ? `${JSON.stringify(report)}\n` : formatClusterReport(report));
     if (mayHaveWritten) await ownKeys?.cleanUp();
     await bareServer?.stop();
     await secureCluster?.stop();
     await localCluster?.stop();
   }
-}
-
-/** Starts a local cluster without TLS or login. Clears this process's credentials, which are for another cluster. */
-function startPlainCluster(): Promise<Service> {
-  useTls(undefined);
-  useLogin(() => undefined);
-  progress('starting three local nodes');
-  return startCluster();
 }
 
 async function measure(target: ClusterRun['target'], options: LoadOptions, signal?: AbortSignal): Promise<ClusterRun> {
@@ -147,15 +149,16 @@ async function measure(target: ClusterRun['target'], options: LoadOptions, signa
 /** Returns a function that compares the increase of the kernel counters with the number of commands served. */
 async function watchCounters(targets: readonly Address[]) {
   const { statuses: before } = await settledStatuses(targets);
-  return async (runs: readonly ClusterRun[]): Promise<CountersCheck> => {
+  return async (runs: readonly ClusterRun[], clients: number): Promise<CountersCheck> => {
     const { statuses, asked } = await settledStatuses(targets);
     const increase = (name: keyof NodeCounters) => statuses.map((s, i) => s.counters[name] - before[i]!.counters[name]);
     const total = (name: keyof NodeCounters) => increase(name).reduce((a, b) => a + b, 0);
     const sets = runs.reduce((sum, run) => sum + run.sent.sets, 0);
     const gets = runs.reduce((sum, run) => sum + run.sent.gets, 0);
+    const logins = targets[0]!.user === undefined ? 0 : asked + runs.length * clients;
     const counters = {
-      // The nodes have also parsed the STATUS lines of this check.
-      parsed: total('parsed') - asked,
+      // The nodes have also parsed the STATUS lines of this check, and an AUTH on each connection.
+      parsed: total('parsed') - asked - logins,
       encoded: total('encoded'),
       checked: total('checked'),
       applied: total('applied'),
@@ -211,7 +214,7 @@ function formatClusterReport(report: ClusterReport): string {
     ...errors,
     report.ratio === null ? '' : `cluster : bare server = ${report.ratio}\n`,
     report.secureRatio === null ? '' : `with TLS and a user : without = ${report.secureRatio}\n`,
-    countersLine(counters),
+    counters ? countersLine(counters) : '',
   ].join('');
 }
 

@@ -48,6 +48,9 @@ export interface LoadOptions {
   readonly preload: boolean;
 }
 
+/** What the clients send, without for how long. */
+type Requests = Omit<LoadOptions, 'seconds' | 'warmupSeconds'>;
+
 export type LoadResult = ReturnType<typeof resultOf>;
 
 const READ_BUFFER_BYTES = 256 * 1024;
@@ -64,7 +67,7 @@ const DRAIN_MS = 5_000;
  * Creates rounds (groups of pipelined requests) with random keys. All connections cycle through the same list, each
  * from its own starting point.
  */
-function makeRounds(options: LoadOptions): Round[] {
+function makeRounds(options: Requests): Round[] {
   const { pipeline, valueSize, keys, readRatio, script } = options;
   const values = new Values(valueSize, 12);
   const requestBytes = requestFor(options, 0, values.next()).length;
@@ -84,14 +87,14 @@ function makeRounds(options: LoadOptions): Round[] {
   });
 }
 
-function requestFor(options: LoadOptions, key: number, value: string | undefined): Buffer {
+function requestFor(options: Requests, key: number, value: string | undefined): Buffer {
   const { protocol = 'line', hashes, prefix = 'bench:' } = options;
   const name = `${prefix}${String(key).padStart(8, '0')}`;
   if (hashes) return Buffer.from(respRequest(['HSET', `${name}:hash`, 'field', value ?? '']), 'latin1');
   return requestOf(protocol, name, value);
 }
 
-async function preload(connection: Connection, options: LoadOptions, signal?: AbortSignal): Promise<void> {
+async function preload(connection: Connection, options: Requests, signal?: AbortSignal): Promise<void> {
   const values = new Values(options.valueSize, 12);
   const batchSize = Math.max(1, Math.min(PRELOAD_PIPELINE, Math.floor(PRELOAD_BYTES / options.valueSize)));
   let key = 0;
@@ -105,7 +108,7 @@ async function preload(connection: Connection, options: LoadOptions, signal?: Ab
   });
 }
 
-async function openConnections(options: LoadOptions, stats: LoadStats): Promise<Connection[]> {
+async function openConnections(options: Requests, stats: LoadStats): Promise<Connection[]> {
   const buffer = Buffer.allocUnsafeSlow(READ_BUFFER_BYTES);
   const connections = Array.from({ length: options.clients }, () => new Connection(stats, options.protocol));
   for (let i = 0; i < connections.length; i += CONCURRENT_OPENS) {
@@ -113,6 +116,26 @@ async function openConnections(options: LoadOptions, stats: LoadStats): Promise<
     await Promise.all(batch.map((c, j) => c.open(options.targets[(i + j) % options.targets.length]!, buffer)));
   }
   return connections;
+}
+
+/** Connects the clients, and makes their requests. */
+async function prepare(options: Requests, signal?: AbortSignal) {
+  const stats = new LoadStats();
+  const connections = await openConnections(options, stats);
+  if (options.preload) await preload(connections[0]!, options, signal);
+  if (options.script) {
+    const loads = [{ bytes: scriptLoad(options.script), count: 1, gets: 0 }];
+    await connections[0]!.run(() => loads.pop());
+  }
+  const rounds = makeRounds(options);
+  const roundSources = connections.map((_, i) => {
+    let at = Math.floor((i * rounds.length) / connections.length);
+    return () => rounds[at++ % rounds.length]!;
+  });
+  const close = (): void => {
+    for (const connection of connections) connection.close();
+  };
+  return { stats, connections, roundSources, close };
 }
 
 /**
@@ -124,23 +147,28 @@ export async function runLoad(
   ready?: () => Promise<void>,
   signal?: AbortSignal,
 ): Promise<LoadResult> {
-  const stats = new LoadStats();
-  const connections = await openConnections(options, stats);
-  if (options.preload) await preload(connections[0]!, options, signal);
-  if (options.script) {
-    const loads = [{ bytes: scriptLoad(options.script), count: 1, gets: 0 }];
-    await connections[0]!.run(() => loads.pop());
-  }
-  const rounds = makeRounds(options);
+  const { stats, connections, roundSources, close } = await prepare(options, signal);
   await ready?.();
-  const roundSources = connections.map((_, i) => {
-    let at = Math.floor((i * rounds.length) / connections.length);
-    return () => rounds[at++ % rounds.length]!;
-  });
-  const load: typeof closedLoad = options.rate === undefined ? closedLoad : openLoad;
-  const usage = await load(options, stats, connections, roundSources, signal);
-  for (const connection of connections) connection.close();
+  const usage = await (options.rate === undefined
+    ? closedLoad(options, stats, connections, roundSources, signal)
+    : openLoad(options, stats, connections, roundSources));
+  close();
   return resultOf(stats, usage);
+}
+
+export type ClosedLoad = Awaited<ReturnType<typeof openClosedLoad>>;
+
+/** A closed loop in this process, for many short runs. A run lasts until its last reply, and rejects after an error. */
+export async function openClosedLoad(options: Requests) {
+  const { stats, connections, roundSources, close } = await prepare(options);
+  const run = async (seconds: number) => {
+    const before = stats.sets + stats.gets;
+    const startedAtMs = performance.now();
+    await closedLoad({ warmupSeconds: 0, seconds }, stats, connections, roundSources);
+    if (stats.errors > 0) throw new Error(`${stats.errors} requests failed: ${[...stats.firstErrors].join('; ')}`);
+    return { opsPerSecond: ((stats.sets + stats.gets - before) * 1000) / (performance.now() - startedAtMs) };
+  };
+  return { run, close };
 }
 
 interface Usage {
@@ -149,7 +177,7 @@ interface Usage {
 }
 
 async function closedLoad(
-  { warmupSeconds, seconds }: LoadOptions,
+  { warmupSeconds, seconds }: Pick<LoadOptions, 'warmupSeconds' | 'seconds'>,
   stats: LoadStats,
   connections: readonly Connection[],
   roundSources: readonly (() => Round)[],

@@ -6,7 +6,8 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Address } from '../client/address.js';
-import { ask } from '../client/connection.js';
+import { Connection, ConnectionError } from '../client/connection.js';
+import { encodeLine } from '../client/line-codec.js';
 import { childEnvironment, Program, type Service, serve } from './program.js';
 
 const program = fileURLToPath(new URL('../cli/main.js', import.meta.url));
@@ -29,9 +30,16 @@ interface NodeStatus {
   readonly counters: NodeCounters;
 }
 
-/** Asks a node for its status on a new connection. */
+/** Asks a node for its status on a new connection. Like the load generator, it sends the address's login unchecked. */
 export async function statusOf(target: Address): Promise<NodeStatus> {
-  return JSON.parse(await ask(target, 'STATUS\n', STATUS_TIMEOUT_MS, STATUS_TIMEOUT_MS)) as NodeStatus;
+  const { user, password = '' } = target;
+  const lines = [...(user === undefined ? [] : [['AUTH', user, password]]), ['STATUS']].map(encodeLine);
+  const connection = await Connection.dial(target, STATUS_TIMEOUT_MS);
+  const replies = await connection
+    .exchange(Buffer.concat(lines), STATUS_TIMEOUT_MS, ({ length }) => length === lines.length)
+    .finally(() => connection.close());
+  if (!replies.at(-1)!.startsWith('{')) throw new ConnectionError(target, replies.find((reply) => reply !== 'OK')!);
+  return JSON.parse(replies.at(-1)!) as NodeStatus;
 }
 
 interface ClusterOptions {
@@ -45,6 +53,8 @@ interface ClusterOptions {
   readonly peerPorts?: readonly number[];
   /** Path to another build's `cli/main.js`, to run in place of this build. */
   readonly main?: string;
+  /** Further flags for each node. */
+  readonly flags?: readonly string[];
   readonly start?: typeof Program.start;
 }
 
@@ -70,7 +80,7 @@ async function leaderOf(targets: readonly Address[]): Promise<number> {
 
 /** Starts the nodes and waits until all of them serve. */
 export async function startCluster(options: ClusterOptions = {}): Promise<Service> {
-  const { ports, tls, user, peerPorts, main = program, start = Program.start } = options;
+  const { ports, tls, user, peerPorts, flags = [], main = program, start = Program.start } = options;
   const nodePorts = ports ?? (await freePorts(3));
   const peers = (peerPorts ?? nodePorts).map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(',');
   let access: Partial<Address> = {};
@@ -82,7 +92,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Servic
         const nodeFlags = ['--id', `${i + 1}`, '--port', `${port}`, '--data-dir', join(directory, `node-${i + 1}`)];
         const files = tls ? tlsFlags(directory, `node-${i + 1}`) : [];
         const advertiseFlags = peerPorts ? ['--advertise', `127.0.0.1:${peerPorts[i]}`] : [];
-        const args = [main, ...nodeFlags, ...advertiseFlags, '--peers', peers, ...files];
+        const args = [main, ...nodeFlags, ...advertiseFlags, '--peers', peers, ...files, ...flags];
         return start(process.execPath, args, directory, `node ${i + 1} ready`);
       }),
     );

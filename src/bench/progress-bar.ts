@@ -13,8 +13,9 @@ export class ProgressBar {
   }
 
   /** The first step includes the setup, so the estimate leaves it out. */
-  step(): void {
-    if (++this.#done === 1) this.#firstDoneAtMs = performance.now();
+  step(count: number): void {
+    this.#done += count;
+    if (this.#done === 1) this.#firstDoneAtMs = performance.now();
     else {
       const stepMs = (performance.now() - this.#firstDoneAtMs) / (this.#done - 1);
       this.#draw(`about ${Math.ceil((stepMs * (this.#steps - this.#done)) / 1000)} s left`);

@@ -24,7 +24,7 @@ export type Request =
   | { readonly type: 'load'; readonly kind: StoreKind; readonly shape: DataShape }
   | { readonly type: 'check'; readonly operation: BenchOperation; readonly batch: number }
   | { readonly type: 'prepare'; readonly operation: BenchOperation; readonly batch: number }
-  | { readonly type: 'measure'; readonly seconds: number; readonly hasMoreTurns?: boolean };
+  | { readonly type: 'measure'; readonly seconds: number };
 
 export interface FillResult {
   readonly opsPerSecond: number;
@@ -116,19 +116,18 @@ class Row {
   readonly #batchSize: number;
   readonly #list: BatchList;
   #cursor = 0;
-  #isInRound = false;
 
   constructor(subject: Subject, operation: BenchOperation, batch: number, shape: DataShape) {
     this.#subject = subject;
     this.#operation = operation;
     this.#batchSize = batch;
     this.#list = makeList(operation, shape, batch);
+    this.#prepare();
   }
 
   /** Runs the first batches without timing, and returns hashes of the replies and of the state. */
   check(): CheckResult {
     const hash = createHash('sha256');
-    this.#prepare();
     const count = Math.min(this.#list.batches.length, Math.ceil(CHECK_COMMANDS / this.#batchSize));
     for (const batch of this.#list.batches.slice(0, count)) {
       if (this.#operation === 'encode') {
@@ -143,18 +142,12 @@ class Row {
     }
     this.#cursor = count;
     const state = this.#subject.stateHash();
-    this.#restart();
     return { results: hash.digest('hex'), state };
   }
 
-  /**
-   * Measures for `seconds`. Within a benchmark round (see store.ts), each call resumes at the next batch, so that short
-   * calls cover all keys.
-   */
-  measure(seconds: number, hasMoreTurns = false): Measurement {
+  /** Measures for `seconds`. Each call resumes at the next batch, so that short calls cover all keys. */
+  measure(seconds: number): Measurement {
     if (this.#operation === 'encode') return this.#measureEncode(seconds);
-    if (!this.#isInRound) this.#prepare();
-    this.#isInRound = hasMoreTurns;
     const calls = new Histogram();
     const batchesPerGroup = Math.max(1, Math.floor(GROUP_COMMANDS / this.#batchSize));
     const throughputShare = batchesPerGroup === 1 ? 1 : GROUP_SHARE;
@@ -166,7 +159,6 @@ class Row {
     let longest = groupedPhase.longest;
     if (batchesPerGroup > 1)
       longest = Math.max(longest, this.#runPhase(seconds * 1000 * (1 - throughputShare), 1, calls).longest);
-    if (this.#list.restore && !hasMoreTurns) this.#restart();
     return {
       opsPerSecond: (groupedPhase.calls * this.#batchSize * 1000) / (groupedPhase.cpu || groupedPhase.elapsed),
       p99Micros: calls.quantile(0.99) / 1000,
@@ -182,7 +174,7 @@ class Row {
     const subject = this.#subject;
     let [elapsed, cpu, longest, calls] = [0, 0, 0, 0];
     while (elapsed < budgetMs) {
-      if (this.#cursor === batches.length) this.#restart();
+      if (this.#cursor === batches.length) this.restart();
       const cpuBefore = cpuMs();
       let before = performance.now();
       while (this.#cursor < batches.length && elapsed < budgetMs) {
@@ -228,11 +220,13 @@ class Row {
     };
   }
 
-  /** Prepares a measurement of COMMITs: writes all keys once, and sets the revisions that the COMMITs expect. */
+  /**
+   * Prepares a row of COMMITs: writes all keys once, and sets the revisions that the COMMITs expect. Before each turn,
+   * this would leave garbage whose collection falls into some of the turns.
+   */
   #prepare(): void {
     const { transactions } = this.#list;
     if (!transactions) return;
-    this.#cursor = 0;
     let revision = this.#subject.revision();
     for (const batch of transactions.touch) this.#subject.run(batch);
     for (let i = 0; i < transactions.count; i++) {
@@ -241,8 +235,8 @@ class Row {
     }
   }
 
-  /** Prepares the list for another pass from its start. */
-  #restart(): void {
+  /** Restores deleted keys, and prepares the list for another pass from its start. */
+  restart(): void {
     const { restore, transactions } = this.#list;
     if (restore) for (const batch of restore.slice(0, this.#cursor)) this.#subject.run(batch);
     if (transactions && this.#cursor === this.#list.batches.length) {
@@ -282,13 +276,12 @@ async function handle(request: Request): Promise<FillResult | CheckResult | Meas
     subject = await makeSubject(request.kind);
     return fill();
   }
-  if (request.type === 'measure') return row!.measure(request.seconds, request.hasMoreTurns);
+  if (request.type === 'measure') return row!.measure(request.seconds);
+  row?.restart();
   // Let the previous row's batches be garbage-collected before creating new ones.
   row = undefined;
-  const next = new Row(subject, request.operation, request.batch, shape);
-  if (request.type === 'check') return next.check();
-  row = next;
-  return null;
+  row = new Row(subject, request.operation, request.batch, shape);
+  return request.type === 'check' ? row.check() : null;
 }
 
 function fill(): FillResult {

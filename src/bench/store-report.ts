@@ -1,20 +1,29 @@
 /** The results of `bench store`, as a chart for a terminal or as the full table. */
 import { type Machine, machineLine } from './machine.js';
+import { MAX_SPREAD } from './rounds.js';
 import { formatCompact, median, spread, table } from './statistics.js';
 import type { FillResult, StoreKind } from './store-child.js';
+import type { NodeWork } from './store-nodes.js';
 import type { BenchOperation } from './workload.js';
 
-export interface StoreRow {
-  readonly store: StoreKind;
-  readonly op: BenchOperation;
-  readonly batch: number;
-  readonly keys: number;
-  readonly valueSize: number;
+export interface Rate {
   readonly opsPerSecond: number;
   /** (largest − smallest) / median of the rounds' throughput. */
   readonly spread: number;
   /** The throughput in each round. */
   readonly rounds: readonly number[];
+}
+
+export interface NodeRow extends NodeWork, Rate {
+  readonly store: StoreKind;
+}
+
+export interface StoreRow extends Rate {
+  readonly store: StoreKind;
+  readonly op: BenchOperation;
+  readonly batch: number;
+  readonly keys: number;
+  readonly valueSize: number;
   readonly p99Micros: number;
   readonly bytesPerKey: number;
   readonly maxPauseMs: number;
@@ -25,13 +34,15 @@ export interface StoreReport {
   readonly results: readonly StoreRow[];
   /** Measurements of filling the empty stores. */
   readonly loads: readonly ({ readonly store: StoreKind } & FillResult)[];
+  /** Measurements of three real nodes with each store. */
+  readonly nodes: readonly NodeRow[];
 }
 
 export type Paint = (style: 'bold' | 'dim' | 'green', text: string) => string;
 
 const BAR_COLUMNS = 26;
-/** A rate is too noisy to compare if the range of its rounds exceeds this share of their median. */
-const MAX_SPREAD = 0.5;
+const nodesDiffer =
+  'A node gains less than its store, because sockets, Raft and the disk take the\nsame time with either.';
 
 const titles: Readonly<Record<BenchOperation, string>> = {
   set: 'Hash table: SET',
@@ -56,16 +67,16 @@ const legend = `Legend:
   longest ms     the longest pause in milliseconds, for wasm, js and map
 `;
 
-/** The results of the two stores, for each operation and batch size. */
-function pairsOf({ results }: StoreReport): [wasm: StoreRow, js: StoreRow][] {
-  return results.flatMap((row, i) => (row.store === 'wasm' ? [[row, results[i + 1]!]] : []));
+/** The results of the two stores, for each kind of work. */
+function pairsOf<Row extends StoreRow | NodeRow>(rows: readonly Row[]): [wasm: Row, js: Row][] {
+  return rows.flatMap((row, i) => (row.store === 'wasm' ? [[row, rows[i + 1]!]] : []));
 }
 
-const isNoisy = (rows: readonly StoreRow[]): boolean => rows.some((row) => row.spread > MAX_SPREAD);
+const isNoisy = (rows: readonly Rate[]): boolean => rows.some((row) => row.spread > MAX_SPREAD);
 
 /** Says how many measurements are too noisy; undefined if none is. */
 export function noiseWarning(report: StoreReport): string | undefined {
-  const pairs = pairsOf(report);
+  const pairs = pairsOf([...report.results, ...report.nodes]);
   const noisyCount = pairs.filter(isNoisy).length;
   if (noisyCount === 0) return undefined;
   return (
@@ -74,17 +85,18 @@ export function noiseWarning(report: StoreReport): string | undefined {
   );
 }
 
-/** Compares the stores by the steady measurements alone, and not at all if most are noisy. */
 function conclusion(report: StoreReport): string {
-  const pairs = pairsOf(report);
-  const factors = pairs.filter((pair) => !isNoisy(pair)).map(([wasm, js]) => median(ratios(wasm, js)));
+  const lines = [`The store alone: ${comparison(pairsOf(report.results))}`];
+  if (report.nodes.length > 0) lines.push(`Real nodes: ${comparison(pairsOf(report.nodes))}`, nodesDiffer);
   const warning = noiseWarning(report);
-  if (warning === undefined) return comparison(factors);
-  if (factors.length < pairs.length / 2) return `This run allows no conclusion.\n${warning}`;
-  return `${comparison(factors)}\nThat leaves out the measurements marked with ?.\n${warning}`;
+  if (warning) lines.push('That leaves out the measurements marked with ?.', warning);
+  return lines.join('\n');
 }
 
-function comparison(factors: number[]): string {
+/** Compares the stores by the steady measurements alone, and not at all if most are noisy. */
+function comparison(pairs: readonly [Rate, Rate][]): string {
+  const factors = pairs.filter((pair) => !isNoisy(pair)).map(([wasm, js]) => median(ratios(wasm, js)));
+  if (factors.length < pairs.length / 2) return 'this run allows no conclusion.';
   const range = (values: number[]) =>
     [...new Set([Math.min(...values), Math.max(...values)].map((value) => Number(value.toPrecision(2))))].join(' to ');
   const slowerCount = factors.filter((factor) => factor < 1).length;
@@ -93,6 +105,9 @@ function comparison(factors: number[]): string {
   const exceptions = slowerCount === 0 ? '' : `\nIt was slower in ${slowerCount} of ${factors.length} measurements.`;
   return `WebAssembly was ${range(factors)} times as fast as TypeScript.${exceptions}`;
 }
+
+const byOperation = <Row extends StoreRow | NodeRow>(rows: readonly Row[]) =>
+  [...new Set(rows.map(({ op }) => op))].map((op) => [op, rows.filter((row) => row.op === op)] as const);
 
 /** Fits 80 columns. The bars of one operation share a scale. */
 export function formatChart(report: StoreReport, paint: Paint): string {
@@ -104,21 +119,30 @@ export function formatChart(report: StoreReport, paint: Paint): string {
     'Commands a second of CPU time: the median of five rounds, ± half their range.',
     "A ratio is the median of the rounds' ratios, not the quotient of the rates.",
   ];
-  for (const op of new Set(report.results.map((row) => row.op))) {
-    const pairs = pairsOf(report).filter(([wasm]) => wasm.op === op);
-    const fastest = Math.max(...pairs.flat().map((row) => row.opsPerSecond));
-    const bar = (row: StoreRow) =>
+  const addBars = <Row extends StoreRow | NodeRow>(title: string, rows: Row[], labelOf: (row: Row) => string) => {
+    const fastest = Math.max(
+      ...pairsOf(rows)
+        .flat()
+        .map((row) => row.opsPerSecond),
+    );
+    const bar = (row: Rate) =>
       '█'.repeat(Math.max(1, Math.round((BAR_COLUMNS * row.opsPerSecond) / fastest))).padEnd(BAR_COLUMNS);
-    const rate = (row: StoreRow) => `${formatCompact(row.opsPerSecond).padStart(6)} ±${percent(row.spread / 2)}`;
-    lines.push('', paint('bold', titles[op]));
-    for (const [wasm, js] of pairs) {
-      const label = (wasm.batch === 1 ? '  one at a time' : `  batches of ${wasm.batch}`).padEnd(18);
+    const rate = (row: Rate) => `${formatCompact(row.opsPerSecond).padStart(6)} ±${percent(row.spread / 2)}`;
+    lines.push('', paint('bold', title));
+    for (const [wasm, js] of pairsOf(rows)) {
+      const label = `  ${labelOf(wasm)}`.padEnd(18);
       lines.push(
         `${label}WebAssembly ${paint('green', bar(wasm))} ${rate(wasm).padEnd(12)} ${paint('bold', ratio(wasm, js))}`,
         `${' '.repeat(label.length)}TypeScript  ${paint('dim', bar(js))} ${rate(js)}`,
       );
     }
-  }
+  };
+  for (const [op, rows] of byOperation(report.results))
+    addBars(titles[op], rows, ({ batch }) => (batch === 1 ? 'one at a time' : `batches of ${batch}`));
+  for (const [op, rows] of byOperation(report.nodes))
+    addBars(`Three real nodes: ${op.toUpperCase()}s a second of elapsed time`, rows, ({ clients, pipeline }) =>
+      pipeline === 1 ? `${clients} clients` : `${clients} clients × ${pipeline}`,
+    );
   return `${lines.join('\n')}\n\n${paint('bold', conclusion(report))}\n`;
 }
 
@@ -149,8 +173,18 @@ export function formatTable(report: StoreReport): string {
     table(rows),
     '\n',
     ...report.loads.map((l) => `${memoryLine(l)}\n`),
+    report.nodes.length > 0 ? `\nThree real nodes; commands a second of elapsed time\n\n${nodeTable(report)}` : '',
     `\n${legend}\n${conclusion(report)}\n`,
   ].join('');
+}
+
+function nodeTable({ nodes }: StoreReport): string {
+  const rows = pairsOf(nodes).map(([wasm, js]) => [
+    `${wasm.clients} clients, ${wasm.pipeline} in flight: ${wasm.op}`,
+    ...[wasm, js].flatMap((row) => [formatCompact(row.opsPerSecond), percent(row.spread)]),
+    ratio(wasm, js),
+  ]);
+  return table([['', 'wasm/s', '±', 'js/s', '±', 'wasm:js'], ...rows]);
 }
 
 function memoryLine(l: { store: StoreKind } & FillResult): string {
@@ -159,11 +193,11 @@ function memoryLine(l: { store: StoreKind } & FillResult): string {
   return `${l.store.padEnd(4)}  ${Math.round(l.bytesPerKey)} bytes a key, ${rate}, ${pause}`;
 }
 
-function ratios(a: StoreRow, b: StoreRow): number[] {
+function ratios(a: Rate, b: Rate): number[] {
   return a.rounds.map((rate, i) => rate / b.rounds[i]!);
 }
 
-function ratio(a: StoreRow, b: StoreRow): string {
+function ratio(a: Rate, b: Rate): string {
   if (b.opsPerSecond === 0) return '-';
   return `${median(ratios(a, b)).toPrecision(3)}x${isNoisy([a, b]) ? '?' : ''}`;
 }

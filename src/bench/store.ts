@@ -6,9 +6,8 @@
  *
  * Each store runs in a process of its own (store-child.ts), started with `--expose-gc` and filled with the same keys.
  * First the benchmark runs every operation once, without timing, and compares replies and state hashes; a difference is
- * an error. Then it measures every row (operation and batch size) in five rounds, after one that warms up. The speed of
- * a shared machine changes from second to second, so within a round the stores take many short turns, and a ratio is
- * the median of the rounds' ratios.
+ * an error. Then it measures every row (operation and batch size) in five rounds (rounds.ts), after one that warms up.
+ * A ratio is the median of the rounds' ratios. Last, it measures real nodes with each store (store-nodes.ts).
  *
  * ## What is measured
  *
@@ -32,14 +31,28 @@ import { formatBytes, MIB } from '../base/sizes.js';
 import { HEAP_LIMIT_BYTES } from '../store/resident.js';
 import { machine } from './machine.js';
 import { ProgressBar } from './progress-bar.js';
+import { measureRounds, ROUNDS, rateOf, type Turn } from './rounds.js';
 import { formatCompact, median, progress, spread } from './statistics.js';
 import type { CheckResult, FillResult, Measurement, Request, StoreKind } from './store-child.js';
-import { formatChart, formatTable, noiseWarning, type Paint, type StoreReport, type StoreRow } from './store-report.js';
+import { nodeStores, nodeWorkOf, onNodes } from './store-nodes.js';
+import {
+  formatChart,
+  formatTable,
+  type NodeRow,
+  noiseWarning,
+  type Paint,
+  type Rate,
+  type StoreReport,
+  type StoreRow,
+} from './store-report.js';
 import { type BenchOperation, benchOperations, type DataShape, dataBytes, fittingBatch } from './workload.js';
 
 export const batches = [1, 16, 128] as const;
-const ROUNDS = 5;
 const TURN_SECONDS = 0.1;
+/** A round of real nodes is this many times as long as one of a store. */
+const NODE_ROUND_FACTOR = 5;
+/** New nodes get faster for several seconds, while V8 compiles, so their first row has a longer warm-up. */
+const NEW_NODE_ROUNDS = 12;
 const DEFAULT_KEYS = 200_000;
 /** If the default number of keys would take more than `MAX_DEFAULT_BYTES`, the values take `REDUCED_BYTES` in all. */
 const MAX_DEFAULT_BYTES = 2_048 * MIB;
@@ -65,11 +78,12 @@ interface Plan extends Required<Pick<BenchStoreOptions, 'keys' | 'valueSize' | '
   readonly kinds: readonly StoreKind[];
   readonly batches: readonly number[];
   readonly log?: (text: string) => void;
-  readonly onRound?: () => void;
+  /** Called after each planned round, with its length in rounds of a store. */
+  readonly onRound?: (length: number) => void;
 }
 
 const fullPlan = { kinds: ['wasm', 'js', 'map'], only: benchOperations, batches, seconds: 0.3, log: progress } as const;
-/** Takes about half a minute. */
+/** Takes about a minute. */
 const shortPlan = {
   kinds: ['wasm', 'js'],
   only: ['set', 'get', 'txn', 'encode'],
@@ -124,8 +138,11 @@ export async function benchStore(flags: BenchStoreOptions, paint: Paint): Promis
     return;
   }
   const plan = { ...shortPlan, ...options };
-  const bar = new ProgressBar(plan.only.flatMap((op) => batchesOf(op, plan)).length * (ROUNDS + 1));
-  const report = await measure({ ...plan, onRound: () => bar.step() }).finally(() => bar.clear());
+  const storeRounds = plan.only.flatMap((op) => batchesOf(op, plan)).length * (ROUNDS + 1);
+  const nodeRows = nodeWorkOf(plan.only, plan).length;
+  const nodeRounds = nodeRows && NEW_NODE_ROUNDS + nodeRows * (ROUNDS + 1);
+  const bar = new ProgressBar(storeRounds + nodeRounds * NODE_ROUND_FACTOR);
+  const report = await measure({ ...plan, onRound: (length) => bar.step(length) }).finally(() => bar.clear());
   process.stdout.write(formatChart(report, paint));
 }
 
@@ -146,6 +163,10 @@ const batchesOf = (operation: BenchOperation, plan: Plan): number[] => [
 ];
 
 async function measure(plan: Plan): Promise<StoreReport> {
+  return { machine: machine(), ...(await measureStores(plan)), nodes: await measureNodes(plan) };
+}
+
+async function measureStores(plan: Plan): Promise<Pick<StoreReport, 'results' | 'loads'>> {
   const { keys, valueSize, only } = plan;
   const workers = plan.kinds.map((kind) => new Worker(kind));
   try {
@@ -155,10 +176,10 @@ async function measure(plan: Plan): Promise<StoreReport> {
     for (const op of only) {
       for (const batch of batchesOf(op, plan)) {
         const measurements = await measureRow(workers, op, batch, plan);
-        results.push(...measurements.map((runs, i) => summarise(loads[i]!, { op, batch, keys, valueSize }, runs)));
+        results.push(...measurements.map((rounds, i) => summarise(loads[i]!, { op, batch, keys, valueSize }, rounds)));
       }
     }
-    return { machine: machine(), results, loads };
+    return { results, loads };
   } finally {
     for (const worker of workers) worker.stop();
   }
@@ -199,56 +220,58 @@ async function check(workers: readonly Worker[], plan: Plan): Promise<void> {
   }
 }
 
-async function measureRow(
-  workers: readonly Worker[],
-  operation: BenchOperation,
-  batch: number,
-  plan: Plan,
-): Promise<Measurement[][]> {
-  const runs: Measurement[][] = workers.map(() => []);
+async function measureRow(workers: readonly Worker[], operation: BenchOperation, batch: number, plan: Plan) {
   await askAll(workers, { type: 'prepare', operation, batch });
-  await measureRound(workers, plan);
-  for (let n = 1; n <= ROUNDS; n++) {
-    const measurements = await measureRound(workers, plan);
-    for (const [i, run] of measurements.entries()) runs[i]!.push(run);
-    const figures = workers.map((worker, i) => `${worker.kind} ${formatCompact(measurements[i]!.opsPerSecond)}/s`);
-    plan.log?.(`${operation} in batches of ${batch}, ${n} of ${ROUNDS}: ${figures.join(', ')}`);
-  }
-  return runs;
+  const turns = Math.ceil(plan.seconds / TURN_SECONDS);
+  const request: Request = { type: 'measure', seconds: plan.seconds / turns };
+  for (const worker of workers) await worker.ask({ ...request, seconds: plan.seconds });
+  plan.onRound?.(1);
+  const candidates = workers.map((worker) => () => worker.ask<Measurement>(request));
+  return measureRounds(candidates, turns, reporter(`${operation} in batches of ${batch}`, 1, plan));
 }
 
-/** Lets the stores take turns until each has run for `seconds`. */
-async function measureRound(workers: readonly Worker[], { seconds, onRound }: Plan): Promise<Measurement[]> {
-  const count = Math.ceil(seconds / TURN_SECONDS);
-  const turns: Measurement[][] = workers.map(() => []);
-  for (let n = 1; n <= count; n++) {
-    const request: Request = { type: 'measure', seconds: seconds / count, hasMoreTurns: n < count };
-    for (const [i, worker] of workers.entries()) turns[i]!.push(await worker.ask<Measurement>(request));
-  }
-  onRound?.();
-  return turns.map((workerTurns) => ({
-    // The mean, because a median would leave out the turns with a garbage collection.
-    opsPerSecond: workerTurns.reduce((sum, turn) => sum + turn.opsPerSecond, 0) / count,
-    p99Micros: median(workerTurns.map((turn) => turn.p99Micros)),
-    maxPauseMs: Math.max(...workerTurns.map((turn) => turn.maxPauseMs)),
-  }));
+async function measureNodes(plan: Plan): Promise<NodeRow[]> {
+  const rows: NodeRow[] = [];
+  const seconds = plan.seconds * NODE_ROUND_FACTOR;
+  await onNodes(nodeWorkOf(plan.only, plan), plan, async (work, runs) => {
+    const candidates = runs.map((run) => () => run(seconds));
+    for (let n = rows.length === 0 ? NEW_NODE_ROUNDS : 0; n >= 0; n--) {
+      for (const takeTurn of candidates) await takeTurn();
+      plan.onRound?.(NODE_ROUND_FACTOR);
+    }
+    const title = `${work.op} on nodes, ${work.clients} clients with ${work.pipeline} in flight`;
+    const all = await measureRounds(candidates, 1, reporter(title, NODE_ROUND_FACTOR, plan));
+    rows.push(...all.map((rounds, i) => ({ store: nodeStores[i]!, ...work, ...rateIn(rounds) })));
+  });
+  return rows;
+}
+
+function reporter(title: string, length: number, { kinds, log, onRound }: Plan) {
+  return (rates: number[], n: number): void => {
+    const figures = rates.map((rate, i) => `${kinds[i]} ${formatCompact(rate)}/s`).join(', ');
+    log?.(`${title}, ${n > ROUNDS ? `${n}, for the noise` : `${n} of ${ROUNDS}`}: ${figures}`);
+    if (n <= ROUNDS) onRound?.(length);
+  };
+}
+
+function rateIn(rounds: readonly Turn[][]): Rate {
+  const rates = rounds.map(rateOf);
+  return { opsPerSecond: Math.round(median(rates)), spread: round(spread(rates), 3), rounds: rates.map(Math.round) };
 }
 
 function summarise(
   fillResult: { store: StoreKind } & FillResult,
   work: Pick<StoreRow, 'op' | 'batch' | 'keys' | 'valueSize'>,
-  runs: readonly Measurement[],
+  rounds: readonly Measurement[][],
 ): StoreRow {
-  const rates = runs.map((run) => run.opsPerSecond);
+  const turns = rounds.flat();
   return {
     store: fillResult.store,
     ...work,
-    opsPerSecond: Math.round(median(rates)),
-    spread: round(spread(rates), 3),
-    rounds: rates.map(Math.round),
-    p99Micros: round(median(runs.map((run) => run.p99Micros)), 2),
+    ...rateIn(rounds),
+    p99Micros: round(median(turns.map((turn) => turn.p99Micros)), 2),
     bytesPerKey: Math.round(fillResult.bytesPerKey),
-    maxPauseMs: round(Math.max(...runs.map((run) => run.maxPauseMs)), 2),
+    maxPauseMs: round(Math.max(...turns.map((turn) => turn.maxPauseMs)), 2),
   };
 }
 

@@ -1,5 +1,7 @@
+import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { LoadResult } from '../../src/bench/load.js';
+import { childrenOf } from '../cli/pseudo-terminal.js';
 import { filesOf, issuer } from '../support/certificates.js';
 import { Cluster, freePort, hangMs, Program, runProgram, until } from '../support/cluster.js';
 
@@ -49,7 +51,50 @@ describe('distributed bench cluster without addresses', () => {
   });
 });
 
+describe('distributed bench cluster --store', () => {
+  it('starts its nodes with that store, and refuses addresses', async () => {
+    const bench = new Program(['bench', 'cluster', '--store', 'js', '--clients', '4', '--seconds', '0.5']);
+    onTestFinished(() => bench.signal('SIGKILL'));
+    const hasStore = (pid: number) => readFileSync(`/proc/${pid}/cmdline`, 'latin1').includes('--store\0js');
+    await until('it has three nodes', hangMs, () => childrenOf(bench.pid).filter(hasStore).length === 3);
+    expect([(await bench.finish()).code, bench.stdout]).toEqual([0, expect.stringContaining('exactly the commands')]);
+    const other = await runProgram(['bench', 'cluster', `127.0.0.1:${await freePort()}`, '--store', 'js']);
+    expect([other.code, other.stderr]).toEqual([2, expect.stringContaining('leave out the addresses')]);
+  });
+});
+
 describe('distributed bench cluster with an address', () => {
+  it('logs in, and says so if it has no login', async () => {
+    const cluster = await Cluster.start({ size: 1 });
+    onTestFinished(() => cluster.stop());
+    const { address, directory } = cluster.node(1);
+    for (const change of ['add app --keys bench:', 'add root --admin', 'rules default off']) {
+      const options = { input: 'secret\n', env: { DISTRIBUTED_DATA_DIR: directory } };
+      expect(await runProgram(['user', ...change.split(' ')], options)).toMatchObject({ code: 0 });
+    }
+    const args = ['bench', 'cluster', address, '--clients', '4', '--seconds', '0.1'];
+    const run = await runProgram(args, { env: { DISTRIBUTED_TOKEN: 'app:secret' } });
+    expect([run.code, run.stdout]).toEqual([0, expect.stringContaining('exactly the commands served')]);
+    const refused = await runProgram(args);
+    expect([refused.code, refused.stderr]).toEqual([1, expect.stringMatching(/ERR .*log in/)]);
+  });
+
+  it('prints its table if the leader dies, and names that node', async () => {
+    const cluster = await Cluster.start();
+    onTestFinished(() => cluster.stop());
+    const leader = await cluster.leader();
+    const client = await leader.connect();
+    onTestFinished(() => client.close());
+    const addresses = cluster.nodes.map(({ address }) => address);
+    const bench = new Program(['bench', 'cluster', ...addresses, '--clients', '6', '--seconds', '2']);
+    onTestFinished(() => bench.signal('SIGKILL'));
+    await until('it writes', hangMs, async () => (await client.ask('COUNT')) !== '(integer) 0');
+    await leader.kill();
+    expect((await bench.finish()).code).toBe(1);
+    expect(bench.stdout).toMatch(/^cluster +\d+ .*^error: /ms);
+    expect(bench.stderr).toContain(`${leader.address}: connection refused`);
+  });
+
   it('changes no existing key and leaves no benchmark key behind, even after Ctrl-C', async () => {
     const cluster = await Cluster.start({ size: 1 });
     onTestFinished(() => cluster.stop());

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { formatChart, type StoreRow } from '../../src/bench/store-report.js';
+import { formatChart, type NodeRow, type StoreRow } from '../../src/bench/store-report.js';
 import { uncoloured } from '../../src/cli/display/style.js';
 
 const cpu = 'Intel(R) Xeon(R) Platinum 8375C CPU @ 2.90GHz';
 const machine = { cpu, cores: 128, memoryGiB: 503.5, node: 'v20.20.2', platform: 'linux x64' };
 
 /** The chart of a run in which TypeScript does a million commands a second, and WebAssembly `factors` times that. */
-function chartOf(factors: number[], spreads: number[] = []): string {
+function chartOf(factors: number[], spreads: number[] = [], nodes: NodeRow[] = []): string {
   const row = (store: StoreRow['store'], batch: number, rate: number, spread = 0.2): StoreRow => ({
     ...{ store, op: 'set', batch, keys: 200_000, valueSize: 100, p99Micros: 1, bytesPerKey: 1, maxPauseMs: 1 },
     ...{ opsPerSecond: rate, spread, rounds: [0.9 * rate, rate, 1.1 * rate] },
@@ -15,7 +15,7 @@ function chartOf(factors: number[], spreads: number[] = []): string {
     row('wasm', 128 ** i, factor * 1e6, spreads[i]),
     row('js', 128 ** i, 1e6),
   ]);
-  return formatChart({ machine, results, loads: [] }, uncoloured);
+  return formatChart({ machine, results, loads: [], nodes }, uncoloured);
 }
 
 it.each([
@@ -30,8 +30,19 @@ it.each([
 ])('the bars and the conclusion follow from the ratios %j', (factors, bars, conclusion) => {
   const chart = chartOf(factors);
   expect(chart.match(/█+/g)!.map((bar) => bar.length)).toEqual(bars);
-  expect(chart.split('\n\n').at(-1)).toBe(`${conclusion}\n`);
+  expect(chart.split('\n\n').at(-1)).toBe(`The store alone: ${conclusion}\n`);
   expect(chart).toContain('1.00 M ±10%');
+  expect(chart.split('\n').filter((line) => line.length > 80)).toEqual([]);
+});
+
+it('concludes separately for real nodes, and says why they differ', () => {
+  const row = (store: NodeRow['store'], rate: number): NodeRow => ({
+    ...{ store, op: 'set', clients: 50, pipeline: 32 },
+    ...{ opsPerSecond: rate, spread: 0.1, rounds: [rate, rate, rate] },
+  });
+  const chart = chartOf([3, 13], [], [row('wasm', 3e5), row('js', 2e5)]);
+  expect(chart).toMatch(/Three real nodes: SETs.*\n {2}50 clients × 32 WebAssembly █{26} +300 k ±5% +1\.50x\n/);
+  expect(chart).toMatch(/alone: WebAssembly was 3 to 13 times.*\nReal nodes: WebAssembly was 1.5 times.*\n.*because/);
   expect(chart.split('\n').filter((line) => line.length > 80)).toEqual([]);
 });
 
@@ -48,6 +59,7 @@ it('marks a noisy measurement, and leaves it out of the conclusion', () => {
 
 it('draws no conclusion if most measurements are noisy', () => {
   const chart = chartOf([3, 17, 5], [0.6, 1.72, 0.1]);
-  expect(chart).toContain('This run allows no conclusion.\nToo noisy: 2 of 3 measurements');
+  expect(chart).toContain('this run allows no conclusion.');
+  expect(chart).toContain('Too noisy: 2 of 3 measurements');
   expect(chart).not.toContain('times as fast');
 });

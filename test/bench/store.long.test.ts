@@ -22,6 +22,9 @@ it('distributed bench store reports one row for each store, operation and batch 
     expect(row.bytesPerKey).toBeGreaterThan(60);
     expect(row.spread).toBeGreaterThanOrEqual(0);
   }
+  expect(report.nodes.map((row) => `${row.store} ${row.op} ${row.pipeline} ${row.opsPerSecond > 0}`)).toEqual(
+    ['set 1', 'set 32', 'get 32'].flatMap((work) => [`wasm ${work} true`, `js ${work} true`]),
+  );
   expect(report.results.some((row) => row.spread > 0)).toBe(true);
   expect(run.stderr).toContain('results are the same, byte for byte');
   // Progress while it runs: three repeats of each row.
@@ -36,6 +39,7 @@ it('distributed bench store prints a table of the requested operations', async (
   expect(firstWords.filter((word) => word === 'get').length).toBe(3);
   expect(firstWords.filter((word) => word === 'txn').length).toBe(3);
   expect(firstWords).not.toContain('set');
+  expect(run.stdout).toMatch(/^50 clients, 32 in flight: get /m);
   expect(run.stdout).toMatch(/^wasm +\d+ bytes a key/m);
   expect(run.stdout).toMatch(/\nLegend:\n.*( times as fast as |no conclusion)/s);
 });

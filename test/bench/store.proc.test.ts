@@ -9,14 +9,14 @@ function bench(flags: string, env = {}): PseudoTerminal {
   return terminal;
 }
 
-it('shows the time left, then only a chart of the three parts, without colours under NO_COLOR', async () => {
+it('shows the time left, then only a chart of all parts, without colours under NO_COLOR', async () => {
   const terminal = bench('--seconds 0.002', { NO_COLOR: '1' });
   expect(await terminal.exited).toBe(0);
-  // Eight rows have a warm-up and five rounds each. The first step gives no estimate.
-  expect(terminal.output.match(/about \d+ s left/g)).toHaveLength(8 * 6 - 1);
+  // Eleven rows have a warm-up and five rounds each, and new nodes twelve more. The first step gives no estimate.
+  expect(terminal.output.match(/about \d+ s left/g)).toHaveLength(11 * 6 + 12 - 1);
   expect(terminal.output).not.toContain('\x1b');
   expect(terminal.screen).toMatch(
-    /Hash table: SET.*Hash table: GET.*Conflict checks.*Log encoding.*(times as fast|noisy)/s,
+    /Hash table: SET.*Hash table: GET.*Conflict checks.*Log encoding.*nodes: SETs.*nodes: GETs.*Real nodes: /s,
   );
   expect(terminal.screen).not.toMatch(/s left|of 5/);
 });

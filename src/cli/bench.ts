@@ -1,22 +1,37 @@
-/** Runs `distributed bench cluster`. On an existing cluster, it writes only new keys and deletes them afterwards. */
+/** Runs `distributed bench`. On an existing cluster, it writes only new keys and deletes them afterwards. */
 import { randomBytes } from 'node:crypto';
-import { benchCluster } from '../bench/bench.js';
+import { benchCluster, benchStore } from '../bench/bench.js';
 import type { BenchClusterOptions } from '../bench/cluster.js';
+import type { BenchStoreOptions } from '../bench/store.js';
 import { type Address, formatAddress } from '../client/address.js';
 import { deletePrefix } from '../client/db/prefixes.js';
+import { useLogin } from '../client/login.js';
+import { useTls } from '../client/tls.js';
 import { withInvocation } from '../terminal/call.js';
 import { printNotice } from '../terminal/report.js';
 import { onSignals } from '../terminal/signals.js';
+import { terminalPaint } from './display/style.js';
 import { withCluster } from './verbs/cluster.js';
 
 const interruptedCode = 130;
+const exit = () => process.exit(interruptedCode);
+
+/** Local nodes and their data end with this process. Its credentials are for another cluster. */
+function prepareLocalNodes(): void {
+  onSignals(exit, exit);
+  useTls(undefined);
+  useLogin(() => undefined);
+}
+
+export function runBenchStore(options: BenchStoreOptions): Promise<void> {
+  prepareLocalNodes();
+  return benchStore(options, terminalPaint());
+}
 
 /** Resolves with the exit code. */
 export async function runBenchCluster(addresses: readonly Address[], options: BenchClusterOptions): Promise<number> {
-  const exit = () => process.exit(interruptedCode);
   if (addresses.length === 0) {
-    // The nodes and their data end with this process.
-    onSignals(exit, exit);
+    prepareLocalNodes();
     await benchCluster(addresses, options);
     return 0;
   }
