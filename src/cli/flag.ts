@@ -62,6 +62,7 @@ const plainParsers = {
   directory: values.directory,
   file: values.file,
   masterName: values.masterName,
+  url: values.url,
   choice: undefined,
   switch: undefined,
   tls: undefined,

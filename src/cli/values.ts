@@ -14,6 +14,7 @@ import {
 } from '../client/address.js';
 import { isUrl, parseUrl } from '../client/url.js';
 import type { PeerAddress } from '../config/options.js';
+import { isPortUrl, portUrlForm } from '../protocol/address.js';
 import { cacheListForm, isCacheList } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { bytesByUnit, parseSize } from '../protocol/size.js';
@@ -222,4 +223,9 @@ export function cacheList(text: string, previous: unknown = []): readonly string
   const prefixes = [...(previous as readonly string[]), ...text.split(',').map((prefix) => prefix.trim())];
   if (isCacheList(prefixes)) return prefixes;
   throw new InvalidArgumentError(`It should be ${cacheListForm}.`);
+}
+
+export function url(text: string): string {
+  if (isPortUrl(text)) return text;
+  throw new InvalidArgumentError(`It should be ${portUrlForm}.`);
 }

@@ -20,6 +20,7 @@ import {
 import { defaultNodeOptions, type NodeLog } from '../config/options.js';
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
+import { isPortUrl, portUrlForm } from '../protocol/address.js';
 import { cacheListForm, isCacheList, MAX_LIMIT_BYTES } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { policyOf } from '../server/tls.js';
@@ -83,6 +84,7 @@ const plainChecks = {
   directory: ["the name of the directory for the node's data", isName],
   file: ['the name of a file', isName],
   masterName: [masterNameForm, isMasterName],
+  url: [portUrlForm, isPortUrl],
   tls: [
     "the names of files, such as { cert: 'node.pem', key: 'node.key', ca: 'ca.pem' }, with peerCa, or the mode 'accept', 'dial' or 'require'",
     isTls,

@@ -36,6 +36,7 @@ async function serve(): Promise<Error> {
       log,
     });
     if (options.restPort !== undefined) await (await import('../rest/rest.js')).RestServer.open(runtime, insecure);
+    if (options.etcdPort !== undefined) await (await import('../etcd/listener.js')).EtcdListener.open(runtime);
     return runtime;
   };
   probes = await ProbeServer.open(options);

@@ -13,10 +13,10 @@ export const descriptors = {
   otherFiles: 16,
   /** Two links to each of six members, and requests to them. */
   peers: 18,
-  /** Three listeners, and a connection that each has just accepted. */
-  listeners: 6,
+  /** Four listeners, and a connection that each has just accepted. */
+  listeners: 8,
   /** Node.js takes about 20, and 4 for each thread: four for scripts, one for probes, one for an embedded node. */
-  runtime: 48,
+  runtime: 46,
   /** The modules that one starting thread reads at once: 66 with Node.js 20. */
   modules: 80,
 } as const;

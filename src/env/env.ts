@@ -10,6 +10,8 @@
  * - a closed socket or file calls nothing back.
  */
 
+import type { Duplex } from 'node:stream';
+
 export interface Timer {
   cancel(): void;
 }
@@ -102,6 +104,8 @@ export interface Socket {
   /** Closes the connection at once. Queued bytes are lost. */
   destroy(): void;
   on(handlers: SocketHandlers): void;
+  /** Hands a real connection to a server of Node.js, with `first` back in its input. No more handlers are called. */
+  release?(first: Uint8Array): Duplex;
 }
 
 export interface SocketHandlers {
@@ -173,9 +177,15 @@ export interface Tls {
   /**
    * Starts the TLS handshake on an accepted connection, from which `first` was read. Calls `ready` with the encrypted
    * connection, or `failed` with the reason why there is none. From now on the caller may only
-   * destroy `socket`.
+   * destroy `socket`. `protocols` are offered by ALPN, the preferred one first.
    */
-  accept(socket: Socket, first: Uint8Array, ready: (socket: Socket) => void, failed: (why: string) => void): void;
+  accept(
+    socket: Socket,
+    first: Uint8Array,
+    ready: (socket: Socket) => void,
+    failed: (why: string) => void,
+    protocols?: readonly string[],
+  ): void;
 }
 
 /** An open file. Only one write may be in flight: the caller must wait for the callback before the next `write`. */

@@ -1,6 +1,7 @@
 /** Parses arguments into executor calls. */
 
 import { notInteger } from '../commands/arguments.js';
+import { mayWrite } from '../commands/etcd/requests.js';
 import { Failure } from '../commands/replies/reply.js';
 import { parseShebang } from '../commands/scripts/head.js';
 import type { Script } from '../commands/scripts/run.js';
@@ -85,6 +86,7 @@ export function callOf(sent: Submitted, scripts: Scripts, database: number): Cal
 
 /** Whether a call cannot write, so that it needs no round. */
 export function onlyReads({ program, sequenced }: Call): boolean {
+  if ('etcd' in program) return !mayWrite(program.etcd);
   return sequenced === undefined && !('operations' in program) && partsOf(program).every(isReading);
 }
 

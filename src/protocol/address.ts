@@ -31,3 +31,6 @@ export function formatAddress({ host, port }: Address): string {
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(host);
 }
+
+export const portUrlForm = 'a URL with a scheme, a host and a port, such as https://db1.example.com:2379';
+export const isPortUrl = (value: unknown): boolean => /^https?:\/\/[\w.:[\]-]+:\d{1,5}$/.test(`${value}`);

@@ -53,8 +53,7 @@ export class RestServer {
     try {
       if (store === 'js') throw new Error('--rest-port needs the commands of Redis; leave out --store js');
       const listener = await runtime.env.network.listen(host, restPort!, (socket) => server.#accept(socket));
-      runtime.onClose = () => server.#close(listener);
-      if (runtime.stopping) runtime.onClose();
+      runtime.whenClosed(() => server.#close(listener));
       return server;
     } catch (error) {
       await runtime.stop();

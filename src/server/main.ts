@@ -194,8 +194,7 @@ export class NodeRuntime implements ReplicaHost {
   readonly cachesIndex: number;
   readonly node: Node;
   readonly replica: Replica;
-  /** Called when the node closes, so that a higher layer can close the resources that it opened for the node. */
-  onClose: (() => void) | undefined;
+  readonly #closers: (() => void)[] = [];
   readonly #listener: Listener;
   #stopPromise: Promise<void> | undefined;
   #reportFailure: (error: Error) => void = () => {};
@@ -274,6 +273,12 @@ export class NodeRuntime implements ReplicaHost {
     this.node.connections.accept(socket, isEmbedded);
   }
 
+  /** Lets a higher layer close what it has opened for the node. */
+  whenClosed(close: () => void): void {
+    if (this.stopping) close();
+    else this.#closers.push(close);
+  }
+
   /** Called when an error has stopped the node. */
   #fail(error: Error): void {
     if (!(error instanceof LostEntriesError)) {
@@ -323,7 +328,7 @@ export class NodeRuntime implements ReplicaHost {
 
   async #close(): Promise<void> {
     this.#listener.close();
-    this.onClose?.();
+    for (const close of this.#closers) close();
     this.node.localAdmin.end();
     this.choice.stop();
     this.roster.stop();

@@ -14,11 +14,12 @@ const handOverTimeoutMs = 1_000;
 const lastRepliesTimeoutMs = 50;
 const logTimeCommitTimeoutMs = 250;
 
-export async function stopGracefully({ replica, executor, connections }: Node): Promise<void> {
+export async function stopGracefully({ replica, executor, connections, etcd }: Node): Promise<void> {
   if (replica.isStopped) return;
   const { raft } = replica;
   const { dispatcher } = executor;
   replica.readiness.end('this node is stopping');
+  etcd?.stop();
   if (raft?.role === 'leader' && raft.chooseSuccessor() !== 0) await handOver(replica, 0, handOverTimeoutMs);
   if (replica.isStopped) return;
   executor.interrupt();

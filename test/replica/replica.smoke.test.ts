@@ -72,6 +72,7 @@ class Member {
     return {
       databases: { enable: async () => ({}) },
       histories: [],
+      etcd: undefined,
       connections: {
         connected: 0,
         limiter: { maxConnections: 0 },
@@ -84,7 +85,7 @@ class Member {
       forwarder: { canSeal: false, waitingRuns: 0, fillsRound: false, seal: () => 0, refuse: nothing },
       rounds: { isWaiting: false, canProceed: false, expectBatch: nothing, wants: no, add: nothing, proceed: nothing },
       caches: { list: [], evictions: 0, measured: () => [] },
-      hasExpiringFields: () => false,
+      hasOwnDeadlines: () => false,
       evictingHelps: false,
       retainAfterIndex: Number.POSITIVE_INFINITY,
       isIdle: true,

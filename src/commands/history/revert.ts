@@ -1,14 +1,14 @@
 /** Decides what REVERT writes. The executor runs it on a thread, with its range reserved (executor/long/revert.ts). */
 import { clientKey } from '../../protocol/databases.js';
+import type { KeyState } from '../../store/history.js';
 import { optionsOf } from '../coordination/arguments.js';
 import { endOf } from '../listing/scan.js';
 import { Failure } from '../replies/reply.js';
-import type { State } from './reader.js';
 import { type Moment, Scope, shownKey } from './scope.js';
 
 /** What REVERT does with a key that had the state `old`. */
-export function revertAction(old: State | undefined, now: State | undefined, logTime: number) {
-  const isLive = (state: State | undefined): state is State =>
+export function revertAction(old: KeyState | undefined, now: KeyState | undefined, logTime: number) {
+  const isLive = (state: KeyState | undefined): state is KeyState =>
     !!state && !(state.deadline && state.deadline <= logTime);
   if (old?.isLeased || now?.isLeased || old?.revision === now?.revision) return 'skip';
   if (!isLive(old)) return isLive(now) ? 'delete' : 'skip';
@@ -18,7 +18,8 @@ export function revertAction(old: State | undefined, now: State | undefined, log
 
 /** The keys of a table (src/client/tables/layout.ts). */
 const tableKeyPattern = /^([^#]+)#(?:r\/|i\/|catalog$)/;
-const hasIndexes = (catalog: State | undefined): boolean => /^\{"format":\d+,"indexes":\[\{/.test(catalog?.value ?? '');
+const hasIndexes = (catalog: KeyState | undefined): boolean =>
+  /^\{"format":\d+,"indexes":\[\{/.test(catalog?.value ?? '');
 
 export class Revert {
   readonly scope: Scope;
@@ -36,7 +37,7 @@ export class Revert {
   }
 
   /** Yields each key to change, with the state to write. Throws a Failure if nothing may be written. */
-  *writes(): Generator<readonly [key: string, state: State | undefined]> {
+  *writes(): Generator<readonly [key: string, state: KeyState | undefined]> {
     const { reader, range } = this.scope;
     const [revision, since] = [this.#revision, this.#unchangedSince];
     const wholeTables = new Set<string>();

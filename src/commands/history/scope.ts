@@ -33,8 +33,10 @@ const noHistory = new Failure(
 
 export const compacted = (what: string): Failure => new Failure(`ERR compacted this history ${what}`);
 
-const endOfPrefix = ({ prefix }: Declaration): string =>
-  databaseOf(prefix) === 0 ? endOf(prefix) || databaseZeroEnd : endOf(prefix);
+export const rangeOfPrefix = ({ prefix }: Declaration): StoredRange => [
+  prefix,
+  databaseOf(prefix) === 0 ? endOf(prefix) || databaseZeroEnd : endOf(prefix),
+];
 
 export class Scope {
   readonly reader: HistoryReader;
@@ -44,7 +46,7 @@ export class Scope {
 
   constructor({ records, revision, declared }: Moment, range: StoredRange) {
     const declaration = declared.find(({ prefix }) => isUnder(prefix, range[0]));
-    if (!declaration || range[1] > endOfPrefix(declaration)) throw noHistory;
+    if (!declaration || range[1] > rangeOfPrefix(declaration)[1]) throw noHistory;
     this.reader = new HistoryReader(records, declaration);
     this.range = range;
     this.floor = this.reader.floor;

@@ -30,8 +30,8 @@ export class RealTls implements Tls {
   readonly asksClients: boolean;
   readonly #credentials: Credentials;
   readonly #handshakeMs: number;
-  /** This server does not listen. It runs the handshakes of the connections that it is given. */
-  readonly #server: Server;
+  /** One server for each list of protocols. They do not listen, but run the handshakes of the given connections. */
+  readonly #servers = new Map<readonly string[] | undefined, Server>();
   #version: number;
   readonly #handshakes = new Map<string, Handshake>();
 
@@ -42,21 +42,33 @@ export class RealTls implements Tls {
     this.asksClients = asksClients;
     this.#credentials = credentials;
     this.#version = credentials.version;
-    const { cert, key, ca } = credentials.current;
-    this.#server = createServer({
+  }
+
+  #serverFor(protocols: readonly string[] | undefined): Server {
+    const { cert, key, ca } = this.#credentials.current;
+    if (this.#version !== this.#credentials.version) {
+      this.#version = this.#credentials.version;
+      for (const server of this.#servers.values()) server.setSecureContext({ cert, key, ca, secureOptions });
+    }
+    const known = this.#servers.get(protocols);
+    if (known) return known;
+    const server = createServer({
       cert,
       key,
       ca,
       ...serverOptions,
+      ALPNProtocols: protocols && [...protocols],
       allowHalfOpen: true,
-      handshakeTimeout: handshakeMs,
+      handshakeTimeout: this.#handshakeMs,
     });
-    this.#server.on('secureConnection', (socket) => this.#onSecured(socket));
-    this.#server.on('tlsClientError', (error, socket) => {
+    server.on('secureConnection', (socket) => this.#onSecured(socket));
+    server.on('tlsClientError', (error, socket) => {
       const handshake = this.#handshakes.get(connectionKey(socket));
       if (handshake) handshake.fault = this.#explain(error);
       socket.destroy();
     });
+    this.#servers.set(protocols, server);
+    return server;
   }
 
   get fingerprint(): string {
@@ -80,13 +92,14 @@ export class RealTls implements Tls {
     void this.#credentials.checkWith(validatePeer);
   }
 
-  accept(socket: Socket, first: Uint8Array, ready: (socket: Socket) => void, failed: (why: string) => void): void {
+  accept(
+    socket: Socket,
+    first: Uint8Array,
+    ready: (socket: Socket) => void,
+    failed: (why: string) => void,
+    protocols?: readonly string[],
+  ): void {
     if (!(socket instanceof RealSocket)) throw new Error('TLS needs a socket of this network');
-    const { cert, key, ca } = this.#credentials.current;
-    if (this.#version !== this.#credentials.version) {
-      this.#version = this.#credentials.version;
-      this.#server.setSecureContext({ cert, key, ca, secureOptions });
-    }
     const raw = socket.release(first);
     // A FIN during the handshake means that the client is gone. `#onSecured` allows half-open connections again.
     raw.allowHalfOpen = false;
@@ -97,7 +110,7 @@ export class RealTls implements Tls {
       if (this.#handshakes.get(name) === handshake) this.#handshakes.delete(name);
       if (!handshake.isOver) failed(handshake.fault);
     });
-    this.#server.emit('connection', raw);
+    this.#serverFor(protocols).emit('connection', raw);
   }
 
   #onSecured(socket: TLSSocket): void {

@@ -4,6 +4,7 @@
  * Invariant: no entry has a password. Only key commands are logged, also within an EXEC.
  */
 
+import { wordsOf } from '../../commands/etcd/requests.js';
 import { labelOf } from '../../commands/scripts/run.js';
 import { keysOf } from '../../commands/table/lookup.js';
 import { type ExcerptSize, excerptOf, excerptOfPacked } from '../../store/excerpts.js';
@@ -34,6 +35,7 @@ function summaryOf(part: Part): string {
 
 function argsOf({ program, sent, bulk }: Call): readonly string[] {
   if ('operations' in program) return ['COMMIT'];
+  if ('etcd' in program) return excerptOf(wordsOf(program.etcd), excerptSize);
   if ('parts' in program) {
     const count = bulk?.isPart?.reduce((sum, isPart) => sum + isPart, 0) ?? program.parts.length;
     return excerptOf(['EXEC', ...program.parts.slice(0, excerptSize.args).map(summaryOf)], excerptSize, 1 + count);

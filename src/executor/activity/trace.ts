@@ -26,6 +26,7 @@ export interface LongReport {
 
 /** The name of the command from which a call was built. */
 export function commandOf({ program, sent }: Call): string {
+  if ('etcd' in program) return `etcd|${program.etcd[0]}`;
   if ('parts' in program) return 'operations' in program ? 'commit' : 'exec';
   return commandNamed(sent?.args[0] ?? ('source' in program ? 'eval' : program[0]!))!.name;
 }

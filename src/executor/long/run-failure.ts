@@ -2,7 +2,7 @@
 import { Failure } from '../../commands/replies/reply.js';
 import type { Program } from '../run-request.js';
 
-type Subject = 'script' | 'command' | 'transaction';
+type Subject = 'script' | 'command' | 'transaction' | 'request';
 
 export class RunFailure extends Failure {
   readonly #reason: (subject: Subject) => string;
@@ -16,6 +16,7 @@ export class RunFailure extends Failure {
   /** Returns this error, reworded for the kind of `program`: a script, command or transaction. */
   forProgram(program: Program): Failure {
     if ('operations' in program) return new Failure(`${this.code} ${this.#reason('transaction')}; nothing was done`);
+    if ('etcd' in program) return new Failure(`${this.code} ${this.#reason('request')}; nothing was done`);
     const code = 'parts' in program && this.code === 'ERR' ? 'EXECABORT' : this.code;
     return new Failure(`${code} ${this.#reason(Array.isArray(program) ? 'command' : 'script')}; nothing was done`);
   }

@@ -6,6 +6,7 @@ import {
   COUNTED_IDS,
   type Declaration,
   declarationsIn,
+  ETCD_ID,
   formatDeclarations,
   isUnder,
   MAX_DECLARED,
@@ -41,7 +42,8 @@ function obstacleTo(prefix: string, others: readonly Declaration[], { store, ver
 
 /** An id whose count of bytes no other history shares. */
 function freeId(store: Store, lastId: number): number | undefined {
-  for (let id = lastId + 1; id <= lastId + COUNTED_IDS; id++) if (store.historyBytes(id) === 0) return id;
+  for (let id = lastId + 1; id <= lastId + COUNTED_IDS; id++)
+    if (id % COUNTED_IDS !== ETCD_ID && store.historyBytes(id) === 0) return id;
   return undefined;
 }
 

@@ -166,6 +166,13 @@ export const metricTable: readonly MetricRow[] = [
     "Requests that have reached the threshold of this node's SLOWLOG.",
     ({ meters }) => meters.slowRequests,
   ),
+  labelledMetric(
+    'etcd_calls_total',
+    'method',
+    "Calls of etcd's API that this node has received.",
+    ({ application }) => application.etcd && { ...application.etcd.calls },
+  ),
+  metric('etcd_watchers', "Watchers of etcd's API on this node.", ({ application }) => application.etcd?.watchers),
   metric(
     'long_requests',
     'Long requests in progress: on a thread, or waiting.',

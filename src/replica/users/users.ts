@@ -70,7 +70,7 @@ export class Users {
     this.#replica = replica;
     this.#usersRecordInLog = usersRecordInLog;
     this.#read();
-    this.#wereUsersUnknown = this.#areUsersUnknown;
+    this.#wereUsersUnknown = this.areUnknown;
   }
 
   /** All users of the record, as of the last applied entry. */
@@ -87,7 +87,7 @@ export class Users {
   /** Called when the store has applied all staged entries. */
   applied(): void {
     if (this.#isStale || this.#hasPassedUsersEntry) this.refresh();
-    if (this.#wereUsersUnknown && !this.#areUsersUnknown) {
+    if (this.#wereUsersUnknown && !this.areUnknown) {
       this.#wereUsersUnknown = false;
       this.#replica.application.connections.authorizeAll();
     }
@@ -144,7 +144,7 @@ export class Users {
   }
 
   /** Whether a node that authenticates clients does not know its users yet, and so cannot assume open access. */
-  get #areUsersUnknown(): boolean {
+  get areUnknown(): boolean {
     const { env, store, log } = this.#replica;
     return (
       this.#recordBytes === undefined &&
@@ -154,7 +154,7 @@ export class Users {
   }
 
   find(name: string): User | undefined {
-    return findUser(this.#areUsersUnknown ? closedUsers : this.#list, name);
+    return findUser(this.areUnknown ? closedUsers : this.#list, name);
   }
 
   get all(): UserList {

@@ -16,7 +16,11 @@ export function faultOfHello({ encryption }: Socket, tls: Tls | undefined): stri
 }
 
 /** Checks a new client's TLS. `isOpen` means that the cluster needs no login, so a certificate is required instead. */
-export function faultOfClient({ encryption }: Socket, tls: Tls | undefined, isOpen: boolean): string | undefined {
+export function faultOfClient(
+  { encryption }: Pick<Socket, 'encryption'>,
+  tls: Tls | undefined,
+  isOpen: boolean,
+): string | undefined {
   if (encryption === undefined)
     return tls?.isRequired
       ? 'ERR protocol this node takes connections with TLS only; the CLI needs --tls-ca for that, a program the option tls'

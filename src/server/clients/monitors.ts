@@ -105,6 +105,15 @@ export class Monitors {
     for (const line of laterLines) this.#lines.push(line);
   }
 
+  get isActive(): boolean {
+    return this.#monitorClients.size > 0;
+  }
+
+  /** Adds a command that has not passed the store. */
+  addFrom(client: Client, args: readonly string[]): void {
+    this.#lines.push({ slot: -1, text: `[0 ${client.remote}] ${textOf(excerptOf(args, monitoredSize))}` });
+  }
+
   readonly #add = (slot: number, args: readonly string[]): void => {
     const client = this.#clients.inSlot(slot);
     if (client && !client.isMonitor)

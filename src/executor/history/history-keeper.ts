@@ -4,28 +4,33 @@
  *
  * Invariant: the request that deletes a change also raises the floor to it.
  */
-import { HistoryReader } from '../commands/history/reader.js';
-import { maxBytesOf } from '../commands/history/summary.js';
-import type { Limits } from '../commands/limits.js';
-import type { Timer } from '../env/env.js';
-import { forgetCost } from '../lua/deferred-cost.js';
-import { clientKey } from '../protocol/databases.js';
-import type { ReplicaApi } from '../replica/api.js';
+import { LEASE_BYTES } from '../../commands/etcd/leases.js';
+import { HistoryReader } from '../../commands/history/reader.js';
+import { maxBytesOf } from '../../commands/history/summary.js';
+import type { Limits } from '../../commands/limits.js';
+import type { Timer } from '../../env/env.js';
+import { forgetCost } from '../../lua/deferred-cost.js';
+import { clientKey, databaseOf } from '../../protocol/databases.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import {
+  be64At,
   changeKey,
+  compactionKey,
   type Declaration,
+  ETCD_ID,
   formatFloor,
   HISTORY_KEY,
   historyEnd,
   historyMark,
   idOf,
   le64At,
+  parseVersion,
   spaceOf,
   versionKey,
-} from '../store/history.js';
-import type { Effect } from '../store/rounds.js';
-import { logicalSize } from '../store/store.js';
-import type { Reservations } from './long/reservations.js';
+} from '../../store/history.js';
+import type { Effect } from '../../store/rounds.js';
+import { logicalSize } from '../../store/store.js';
+import type { Reservations } from '../long/reservations.js';
 
 interface Dependencies {
   readonly limits: Limits;
@@ -119,8 +124,14 @@ export class HistoryKeeper {
     const reader = new HistoryReader(this.#executor.replica.store, declaration);
     this.#noteLoss(reader);
     const [oldest] = reader.changes(0, 1);
-    if (!oldest || oldest[0] <= reader.floor) return oldest !== undefined;
+    if (!oldest || oldest[0] <= this.#floorOf(reader)) return oldest !== undefined;
     return declaration.keepMs !== 0 && reader.change(oldest).timeMs + declaration.keepMs <= logTime;
+  }
+
+  /** A compaction of etcd's API does not trim what an administrator has asked to keep. */
+  #floorOf({ floor, declaration: { prefix, keepMs } }: HistoryReader): number {
+    const record = keepMs === 0 && databaseOf(prefix) === 0 && this.#executor.replica.store.read(compactionKey, 0);
+    return record ? Math.max(floor, be64At(record.value, 0) - 1) : floor;
   }
 
   #noteLoss({ declaration: { id, prefix }, recordedSince }: HistoryReader): void {
@@ -136,7 +147,7 @@ export class HistoryKeeper {
   #removedId(): number | undefined {
     const { limits, replica } = this.#executor;
     if (!replica.store.system(HISTORY_KEY)) return undefined;
-    for (let from = historyMark; ; ) {
+    for (let from = spaceOf(ETCD_ID + 1); ; ) {
       const [key] = replica.store.keys(from, historyEnd, 1, 0);
       if (key === undefined) return undefined;
       if (!limits.history.some(({ id }) => id === idOf(key))) return idOf(key);
@@ -165,7 +176,7 @@ export class HistoryKeeper {
     const { id, keepMs } = declaration;
     const reader = new HistoryReader(store, declaration);
     const maxBytes = maxBytesOf(declaration, limits.limitBytes);
-    let [bytes, floor] = [store.historyBytes(id), reader.floor];
+    let [bytes, floor] = [store.historyBytes(id), this.#floorOf(reader)];
     const targetBytes = bytes > maxBytes ? maxBytes * trimmedShare : maxBytes;
     const formerBytes = Math.max(maxBytes, this.#trimmedBytes.get(id) ?? bytes);
     let lastFloor: string | undefined;
@@ -177,7 +188,11 @@ export class HistoryKeeper {
       const { value } = store.read(keys[1], 0)!;
       deletions.readBytes += value.length;
       const isOld = keepMs !== 0 && le64At(value, 16) + keepMs <= logTime;
-      if ((revision > floor && bytes <= targetBytes && !isOld) || !deletions.add(...keys)) break;
+      if (revision > floor && bytes <= targetBytes && !isOld) break;
+      const { before } = parseVersion(value);
+      const leaseKey = before && reader.leaseKeyOf(key, before);
+      if (!(leaseKey ? deletions.add(...keys, leaseKey) : deletions.add(...keys))) break;
+      if (leaseKey) bytes -= logicalSize(leaseKey.length, LEASE_BYTES);
       bytes -= logicalSize(keys[0].length, 0) + logicalSize(keys[1].length, value.length);
       floor = Math.max(floor, revision);
       lastFloor = formatFloor(revision, le64At(value, 8));

@@ -1,0 +1,88 @@
+/**
+ * Decides the result and the writes of one request of etcd's API. A round puts the writes into its buffer, and a thread
+ * streams them into a chain (src/executor/long/etcd.ts).
+ */
+import { clientKey } from '../../protocol/databases.js';
+import { be64, compactionKey, historyMark } from '../../store/history.js';
+import { Quarters } from '../../store/reserve.js';
+import type { Keyspace } from '../keyspace.js';
+import { checkKeys, deleteKeys, end, endedKey, extend, findLease, grant, leaseNotFound, type Write } from './leases.js';
+import { compacted, type EtcdRequest, futureRevision, isOperation, type Operation, undeclared } from './requests.js';
+import type { EtcdResult } from './results.js';
+import { type Caller, Transaction } from './transaction.js';
+import type { Past } from './view.js';
+
+export interface Evaluation {
+  readonly result: EtcdResult;
+  /** Reads the view while it is iterated. */
+  readonly writes: Iterable<Write>;
+  /** The outcome holds only before this log time. */
+  readonly earliestDeadline: number;
+}
+
+/** `maxLeaseBytes` limits the keys that a revocation deletes itself. Throws a Failure if the request is refused. */
+export function evaluate(request: EtcdRequest, view: Past, caller: Caller, maxLeaseBytes: number): Evaluation {
+  if (isOperation(request)) {
+    const transaction = new Transaction(view, caller);
+    const result = transaction.plan(request)();
+    const { hasWritten, earliestDeadline } = transaction;
+    return { result: [view.revision, Number(hasWritten), result], writes: transaction.writes(), earliestDeadline };
+  }
+  const [numbers, writes] = evaluateOther(request, view, caller, maxLeaseBytes);
+  const hasWritten = !Array.isArray(writes) || writes.length > 0;
+  return { result: [view.revision, Number(hasWritten), numbers], writes, earliestDeadline: Number.POSITIVE_INFINITY };
+}
+
+function evaluateOther(
+  request: Exclude<EtcdRequest, Operation>,
+  view: Past,
+  { permissions }: Caller,
+  maxLeaseBytes: number,
+): readonly [numbers: readonly number[], writes: Iterable<Write>] {
+  // Until a prefix has been declared, the keys of these records may belong to users.
+  if (!view.hasHistory && (request[0] === 'grant' || request[0] === 'compact')) throw undeclared('database 0');
+  switch (request[0]) {
+    case 'compact':
+      if (request[1] <= view.compaction) throw compacted;
+      if (request[1] > view.newest) throw futureRevision;
+      return [[], [[compactionKey, be64(request[1])]]];
+    case 'grant':
+      return [[], grant(view, request[1], request[2])];
+    case 'renew': {
+      const leases = request[1].map((id) => findLease(view, id));
+      const writes = leases.flatMap((lease) => (lease ? extend(lease, view.timeMs + 1_000 * lease.seconds) : []));
+      return [leases.map((lease) => lease?.seconds ?? 0), writes];
+    }
+    case 'revoke': {
+      const lease = findLease(view, request[1]);
+      if (!lease) throw leaseNotFound;
+      checkKeys(view, lease.id, permissions);
+      const { writes, hasKeysLeft } = end(view, lease, maxLeaseBytes);
+      return [[Number(hasKeysLeft)], writes];
+    }
+    case 'release':
+      return [[], view.record(endedKey(request[1])) ? release(view, request[1]) : []];
+  }
+}
+
+function* release(view: Past, lease: string): Generator<Write> {
+  yield* deleteKeys(view, lease);
+  yield [endedKey(lease), null];
+}
+
+/** A full store takes whatever keeps leases alive or frees memory. */
+export const quartersOf = (request: EtcdRequest): Quarters =>
+  isOperation(request) || request[0] === 'grant' ? Quarters.none : Quarters.sessions;
+
+/** The keyspace event of a write, unless it is one of a hidden record. */
+export const eventOf = ([key, value]: Write) =>
+  key >= historyMark ? undefined : value === null ? (['g', 'del'] as const) : (['$', 'set'] as const);
+
+/** Puts writes into the buffer of the running request. */
+export function bufferWrites(keyspace: Keyspace, writes: Iterable<Write>): void {
+  for (const write of [...writes]) {
+    const event = eventOf(write);
+    keyspace.putStored(...write);
+    if (event) keyspace.notify(event[0], event[1], clientKey(write[0]));
+  }
+}

@@ -1,0 +1,175 @@
+/** The keys as etcd's clients see them: the strings of database 0 that have a history. */
+import { addCost } from '../../lua/deferred-cost.js';
+import { databaseOf } from '../../protocol/databases.js';
+import { ValueType } from '../../store/collections.js';
+import {
+  be64At,
+  compactionKey,
+  type Declaration,
+  declarationOf,
+  type KeyState,
+  MAX_RECORDED_KEY_BYTES,
+} from '../../store/history.js';
+import { HistoryReader, type StoredRange, scan } from '../history/reader.js';
+import { rangeOfPrefix } from '../history/scope.js';
+import type { Item, Keyspace, Source } from '../keyspace.js';
+import { compacted, futureRevision, isPoint } from './requests.js';
+
+export interface KeyValue extends Pick<KeyState, 'value' | 'creation' | 'revision' | 'version'> {
+  readonly key: string;
+  readonly lease: string;
+}
+
+export interface View {
+  /** In order, keys of a range among which are all that exist. */
+  keys(range: StoredRange): Iterable<string>;
+  has(key: string): boolean;
+  get(key: string): KeyValue | undefined;
+}
+
+export type Part = readonly [reader: HistoryReader, range: StoredRange];
+
+/** The keys at a revision. It is valid until the store changes. */
+export class Past implements View {
+  readonly revision: number;
+  /** Keys that have expired at this log time are absent, although their removal may not be recorded yet. */
+  readonly timeMs: number;
+  /** The revision of the store. */
+  readonly newest: number;
+  readonly #source: Source;
+  readonly #declared: readonly Declaration[];
+
+  constructor(source: Source, declared: readonly Declaration[], newest: number, timeMs: number, revision = newest) {
+    this.#source = source;
+    this.#declared = declared;
+    this.newest = newest;
+    this.timeMs = timeMs;
+    this.revision = revision;
+  }
+
+  at(revision: number, timeMs = 0): Past {
+    return new Past(this.#source, this.#declared, this.newest, timeMs, revision);
+  }
+
+  /** The keys of a range at a revision that a client has named. Throws unless they can be read. */
+  checkedAt(revision: number, range: StoredRange): Past {
+    if (revision > this.newest) throw futureRevision;
+    if (revision < Math.max(this.compaction, this.floorOf(range))) throw compacted;
+    return this.at(revision);
+  }
+
+  get hasHistory(): boolean {
+    return this.#declared.some(({ prefix }) => databaseOf(prefix) === 0);
+  }
+
+  get compaction(): number {
+    const record = this.record(compactionKey);
+    return record ? be64At(record.value, 0) : 0;
+  }
+
+  /** All changes of a range after this revision are kept, and no restore has lost any. */
+  floorOf(range: StoredRange): number {
+    let floor = 0;
+    for (const [reader] of this.partsOf(range)) {
+      floor = Math.max(floor, reader.floor);
+      for (let gap = reader.gapAfter(floor); gap; gap = reader.gapAfter(floor)) floor = gap.next;
+    }
+    return floor;
+  }
+
+  /** The parts of a range that have a history, in order. */
+  partsOf([from, to]: StoredRange): Part[] {
+    const parts: Part[] = [];
+    for (const declaration of this.#declared) {
+      const [start, end] = rangeOfPrefix(declaration);
+      const range = [start > from ? start : from, end < to ? end : to] as const;
+      if (range[0] < range[1]) parts.push([new HistoryReader(this.#source, declaration), range]);
+    }
+    return parts;
+  }
+
+  /** Undefined for a key that no history keeps. */
+  readerOf(key: string): HistoryReader | undefined {
+    const declaration = key.length <= MAX_RECORDED_KEY_BYTES ? declarationOf(this.#declared, key) : undefined;
+    return declaration && new HistoryReader(this.#source, declaration);
+  }
+
+  *keys(range: StoredRange): Iterable<string> {
+    if (isPoint(range)) yield range[0];
+    else for (const [reader, part] of this.partsOf(range)) yield* this.keysOfPart(reader, part);
+  }
+
+  protected keysOfPart(reader: HistoryReader, range: StoredRange): Iterable<string> {
+    return reader.keysAt(range, this.revision);
+  }
+
+  /** The state of a key of any type. */
+  state(key: string, reader: HistoryReader): KeyState | undefined {
+    const state = this.revision === this.newest ? reader.present(key) : reader.at(key, this.revision);
+    return state && (state.deadline === 0 || state.deadline > this.timeMs) ? state : undefined;
+  }
+
+  /** It copies no value, if the source can avoid that. */
+  has(key: string): boolean {
+    const revision = this.#source.revisionOf?.(key, this.timeMs) ?? 0;
+    if (revision === 0 || revision > this.revision || !this.#source.stringLength) return this.get(key) !== undefined;
+    addCost(20);
+    return this.readerOf(key) !== undefined && this.#source.stringLength(key, this.timeMs) !== undefined;
+  }
+
+  get(key: string): KeyValue | undefined {
+    const reader = this.readerOf(key);
+    return reader && this.keyValueOf(key, reader, this.state(key, reader));
+  }
+
+  keyValueOf(key: string, reader: HistoryReader, state: KeyState | undefined): KeyValue | undefined {
+    if (state?.type !== ValueType.string) return undefined;
+    const { value, creation, revision, version } = state;
+    const leaseKey = reader.leaseKeyOf(key, state, (range) => this.records(range, 1));
+    addCost(value.length >> 8);
+    return { key, value, creation, revision, version, lease: leaseKey ? this.record(leaseKey)!.value : '' };
+  }
+
+  /** The newest record of any stored key. Its revision only shows which records one request has written. */
+  record(key: string): Item | undefined {
+    addCost(20);
+    return this.#source.read(key, 0);
+  }
+
+  records([from, to]: StoredRange, expected: number): Iterable<string> {
+    return scan(this.#source, from, to, expected);
+  }
+}
+
+/** The keys as a request of the executor sees them, after the earlier requests of its round. */
+export class Present extends Past {
+  readonly #keyspace: Keyspace;
+
+  constructor(keyspace: Keyspace) {
+    super(keyspace.source, keyspace.limits.history, keyspace.baseRevision!(), keyspace.logTime, keyspace.revision - 1);
+    this.#keyspace = keyspace;
+  }
+
+  protected override keysOfPart(_: HistoryReader, range: StoredRange): Iterable<string> {
+    return this.records(range, 16);
+  }
+
+  override state(key: string, reader: HistoryReader): KeyState | undefined {
+    const item = this.record(key);
+    if (!item) return undefined;
+    const { type, value, deadline } = item;
+    return { type, value, deadline, ...this.#keyspace.counters.of(key, item, reader) };
+  }
+
+  override has(key: string): boolean {
+    return this.readerOf(key) !== undefined && this.record(key)?.type === ValueType.string;
+  }
+
+  override record(key: string): Item | undefined {
+    return this.#keyspace.getStored(key);
+  }
+
+  override records([from, to]: StoredRange, expected: number): Iterable<string> {
+    return this.#keyspace.storedKeys(from, to, expected);
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * The users of calls. A token has a user and an end, and is signed with the stored hashes of that user's passwords. So
+ * every node accepts it, no node stores it, and a new password revokes it.
+ */
+import { refusal } from '../commands/etcd/requests.js';
+import { type Client, newClient } from '../executor/client.js';
+import { LOCAL_USER } from '../protocol/local-admin.js';
+import type { User } from '../replica/users/record.js';
+import { anonymousIdentity } from '../replica/users/users.js';
+import { faultOfClient } from '../server/clients/encryption.js';
+import type { Node } from '../server/node.js';
+import { identityOf } from '../server/users/gate.js';
+import { hostOf } from '../server/users/journal.js';
+import type { Call, Peer, Wire } from './call.js';
+import { noLeader } from './errors.js';
+import { tokenMs } from './limits.js';
+
+const noUser = refusal('invalidArgument', 'etcdserver: user name is empty');
+const invalidToken = refusal('unauthenticated', 'etcdserver: invalid auth token');
+const notEnabled = refusal('failedPrecondition', 'etcdserver: authentication is not enabled');
+const wrongPassword = refusal('invalidArgument', 'etcdserver: authentication failed, invalid user ID or password');
+
+type Credentials = Pick<Wire, 'peer' | 'token'>;
+
+/** The last login of a connection. It holds while the users are the same. */
+interface Login {
+  readonly token: string | undefined;
+  readonly users: unknown;
+  readonly endMs: number;
+  readonly client: Client;
+}
+
+export class Auth {
+  readonly #node: Node;
+  readonly #logins = new WeakMap<Peer, Login>();
+
+  constructor(node: Node) {
+    this.#node = node;
+  }
+
+  /** Throws if a connection violates the node's rules for TLS and client certificates. */
+  checkEncryption(peer: Peer): void {
+    const { env, replica, journal } = this.#node;
+    const fault = env.network.tls && faultOfClient(peer, env.network.tls, replica.users.isOpen);
+    if (!fault) return;
+    journal.logTlsRefusal(hostOf(peer.remote), fault);
+    const reason = !peer.encryption
+      ? 'this node takes connections with TLS only; use https://'
+      : `the certificate of this client ${peer.encryption.fault ?? 'is missing; this node serves no client without one'}`;
+    throw refusal('permissionDenied', reason);
+  }
+
+  #tokenOf(user: User, endMs: number): string {
+    const { env, replica } = this.#node;
+    const claim = `${Buffer.from(user.name).toString('base64url')}.${endMs}`;
+    const key = Buffer.from(`${user.secrets} ${user.isOpen} ${replica.log.bootstrap?.clusterId}`);
+    return `${claim}.${Buffer.from(env.secrets.sign(key, Buffer.from(claim))).toString('base64url')}`;
+  }
+
+  #logIn({ peer, token }: Credentials): Login {
+    const { env, replica } = this.#node;
+    const { users } = replica;
+    const [name = '', end] = token?.split('.') ?? [];
+    const user = token ? users.find(Buffer.from(name, 'base64url').toString()) : undefined;
+    const endMs = token ? Number(end) : Number.POSITIVE_INFINITY;
+    if (token) {
+      // A user without a password has no secret to sign with, unless anybody may be that user.
+      const expected = user?.isOn && (user.isOpen || user.secrets.length > 0) ? this.#tokenOf(user, endMs) : '';
+      const [a, b] = [expected, token].map((text) => env.secrets.digest(Buffer.from(text)));
+      if (!env.secrets.equal(a!, b!)) throw invalidToken;
+    }
+    const identity = user ? { user: user.name, isProved: true } : identityOf(peer, users);
+    return { token, users: users.list, endMs, client: newClient(0, peer.remote, 0, 'line', identity) };
+  }
+
+  /** Returns the client of a call, or throws. A stream outlives the end of its token, but not its password. */
+  clientOf(wire: Credentials, isRunning = false): Client {
+    const { peer, token } = wire;
+    const { env, replica } = this.#node;
+    if (replica.users.areUnknown) throw noLeader;
+    this.checkEncryption(peer);
+    let login = this.#logins.get(peer);
+    if (!login || login.token !== token || login.users !== replica.users.list) {
+      login = this.#logIn(wire);
+      this.#logins.set(peer, login);
+    }
+    if (token && !isRunning && !(login.endMs > env.clock.wall())) throw invalidToken;
+    if (replica.users.permissionsOf(login.client.identity) === 'none') throw noUser;
+    peer.isKnown = true;
+    return login.client;
+  }
+
+  /** Whether a call has a user. */
+  accepts(wire: Credentials): boolean {
+    try {
+      this.clientOf(wire);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Resolves with a token. */
+  async authenticate(call: Call, name: string, password: string): Promise<string> {
+    const { env, replica, executor, logins, journal, denials } = this.#node;
+    const { remote } = call.wire.peer;
+    await executor.reading.behindBarrier(() => {}, false);
+    if (replica.users.isOpen && !replica.users.find(name)?.secrets.length) throw notEnabled;
+    const isCorrect =
+      name !== LOCAL_USER && (await logins.check(name, Buffer.from(password), hostOf(remote), () => call.isClosed));
+    const user = replica.users.find(name);
+    if (!isCorrect || !user) {
+      if (isCorrect === false) denials.addFailedLogin({ remote, identity: anonymousIdentity }, name);
+      throw wrongPassword;
+    }
+    journal.logLogin('in', name, hostOf(remote));
+    call.wire.peer.isKnown = true;
+    return this.#tokenOf(user, Math.floor(env.clock.wall()) + tokenMs);
+  }
+}

@@ -1,0 +1,193 @@
+/**
+ * One call of a client, whatever its transport: the queue of its output, and its memory in the node's pools
+ * (src/server/clients/memory/).
+ *
+ * Invariants: the transport has one piece at a time, so a client that does not read leaves its output here, where it is
+ * counted. A closed call holds no memory for output.
+ */
+import { budgetedBytes } from '../commands/replies/chunks.js';
+import type { Failure } from '../commands/replies/reply.js';
+import type { Socket } from '../env/env.js';
+import type { ClientMemory } from '../server/clients/memory/client-memory.js';
+import { type Holder, Lease, type Pool } from '../server/clients/memory/pool.js';
+import { type Status, statusOf, stopped } from './errors.js';
+import { lengthOf, type Pieces } from './messages.js';
+
+/** A client's connection. */
+export interface Peer extends Pick<Socket, 'remote' | 'encryption'> {
+  calls: number;
+  /** Whether the node has accepted the user of one of its calls. */
+  isKnown: boolean;
+}
+
+/** The transport of one call. It ignores what comes after the call has closed. */
+export interface Wire {
+  readonly peer: Peer;
+  readonly token: string | undefined;
+  /** Whether the client prefers an error to a node without a leader. */
+  readonly needsLeader: boolean;
+  readonly maxReplyBytes: number;
+  /** Returns the bytes that stand for a message. */
+  frame(message: Pieces): Pieces;
+  /** Calls `done` when the client has space for more. */
+  write(bytes: Uint8Array, done: () => void): void;
+  end(error: Status | undefined, lastBytes?: Uint8Array): void;
+  abort(): void;
+}
+
+/** A message up to this size is not counted, because the number of calls bounds it. */
+export const uncountedBytes = 2_048;
+const bytesPerWrite = 256 * 1024;
+/** What the objects of a queued piece cost. */
+const pieceOverhead = 128;
+
+export class Call {
+  readonly wire: Wire;
+  isClosed = false;
+  /** The bytes that wait for the client. */
+  unsentBytes = 0;
+  /** Is called when nothing waits for the client any more. */
+  onDrain: (() => void) | undefined;
+  /** Each is called when the call closes. */
+  readonly closers = new Set<() => void>();
+  readonly #memory: ClientMemory;
+  readonly #isStream: boolean;
+  /** A lease is released when the pieces before it are written. */
+  #queue: (Uint8Array | Lease)[] = [];
+  #streamLease: Lease | undefined;
+  #isWriting = false;
+  #ending: { readonly error: Status | undefined } | undefined;
+  #transferredBytes = 0;
+
+  constructor(wire: Wire, memory: ClientMemory, isStream: boolean) {
+    this.wire = wire;
+    this.#memory = memory;
+    this.#isStream = isStream;
+  }
+
+  get isEnded(): boolean {
+    return this.isClosed || this.#ending !== undefined;
+  }
+
+  /** The pool of a stream's output. A stream that is evicted loses nothing, because its client resumes it. */
+  get streamPool(): Pool {
+    return this.#memory.pools.long_messages;
+  }
+
+  /** A lease for output. It ends with the call, unless `release` ends it earlier. */
+  lease(pool: Pool): Lease {
+    const holder: Holder = {
+      isAwaited: () => this.#isWriting,
+      transferredBytes: () => this.#transferredBytes,
+      isSubscriber: () => pool === this.streamPool,
+      evict: () => this.abort(),
+    };
+    const lease = new Lease(pool, holder);
+    this.#leases ??= new Set();
+    this.#leases.add(lease);
+    return lease;
+  }
+  #leases: Set<Lease> | undefined;
+
+  release(lease: Lease): void {
+    this.#leases!.delete(lease);
+    lease.release();
+  }
+
+  /** Counts a reply that is in memory already. */
+  leaseOfReply(bytes: number): Lease {
+    const lease = this.lease(bytes < budgetedBytes ? this.#memory.pools.replies : this.#memory.poolOfReply(bytes));
+    if (!this.isClosed) lease.resize(bytes);
+    return lease;
+  }
+
+  /** Waits until a lease has grown. Rejects if the call closes. */
+  reserve(lease: Lease, bytes: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const onClose = (): void => reject(stopped);
+      const onGranted = (): void => {
+        this.closers.delete(onClose);
+        resolve();
+      };
+      if (this.isClosed) return onClose();
+      this.closers.add(onClose);
+      if (lease.pool.reserve(lease, bytes, onGranted)) onGranted();
+    });
+  }
+
+  /** Sends a message. `lease` has its memory, and is released once it is written. */
+  send(message: Pieces, lease?: Lease): void {
+    if (this.isEnded) return void (lease && this.release(lease));
+    const pieces = this.wire.frame(message);
+    const bytes = lengthOf(pieces);
+    if (!this.#isStream && pieces.length === 1 && bytes <= uncountedBytes) {
+      this.#ending = { error: undefined };
+      this.wire.end(undefined, pieces[0]);
+      return;
+    }
+    for (const piece of pieces) this.#queue.push(piece);
+    this.unsentBytes += bytes;
+    const owner = lease ?? (this.#isStream ? undefined : this.leaseOfReply(bytes));
+    if (owner) this.#queue.push(owner);
+    if (!this.#isStream) this.#ending = { error: undefined };
+    this.#flush();
+  }
+
+  /** Ends the call after the messages that it has sent. */
+  end(error?: Failure): void {
+    if (this.isEnded) return;
+    this.#ending = { error: error && statusOf(error) };
+    this.#flush();
+  }
+
+  #flush(): void {
+    if (this.#isStream && !this.isClosed) {
+      this.#streamLease ??= this.lease(this.streamPool);
+      this.#streamLease.resize(this.unsentBytes + pieceOverhead * this.#queue.length);
+    }
+    if (this.#isWriting || this.isClosed) return;
+    const bytes = this.#takeBytes();
+    if (bytes) this.#write(bytes);
+    else if (this.#ending) this.wire.end(this.#ending.error);
+  }
+
+  #takeBytes(): Uint8Array | undefined {
+    const queue = this.#queue;
+    while (queue[0] instanceof Lease) this.release(queue.shift() as Lease);
+    let count = 0;
+    let length = 0;
+    for (; length < bytesPerWrite && queue[count] instanceof Uint8Array; count++) {
+      const piece = queue[count] as Uint8Array;
+      const space = bytesPerWrite - length;
+      if (piece.length > space) queue.splice(count, 1, piece.subarray(0, space), piece.subarray(space));
+      length += Math.min(piece.length, space);
+    }
+    const pieces = queue.splice(0, count) as Uint8Array[];
+    return count > 1 ? Buffer.concat(pieces) : pieces[0];
+  }
+
+  #write(bytes: Uint8Array): void {
+    this.#isWriting = true;
+    this.wire.write(bytes, () => {
+      this.#isWriting = false;
+      this.unsentBytes -= bytes.length;
+      this.#transferredBytes += bytes.length;
+      this.#flush();
+      if (!this.#isWriting && !this.isEnded) this.onDrain?.();
+    });
+  }
+
+  abort(): void {
+    this.wire.abort();
+    this.close();
+  }
+
+  /** The transport calls this when the call is over, for any reason. */
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.#queue = [];
+    for (const lease of this.#leases ?? []) lease.release();
+    for (const close of this.closers) close();
+  }
+}

@@ -1,0 +1,73 @@
+/** What every service needs of the node: headers, views of the keys, and the executor. */
+import { type EtcdRequest, undeclared, wordsOf } from '../commands/etcd/requests.js';
+import type { EtcdResult } from '../commands/etcd/results.js';
+import { Past } from '../commands/etcd/view.js';
+import { Failure } from '../commands/replies/reply.js';
+import type { Client } from '../executor/client.js';
+import { HISTORY_VERSION } from '../protocol/data-versions.js';
+import type { Node } from '../server/node.js';
+import { type Int64, idOf, textOf } from './messages.js';
+
+/** The result of a request, with the revisions of the state before and after it. */
+export interface Executed {
+  readonly result: EtcdResult[2];
+  readonly before: number;
+  readonly after: number;
+}
+
+export class Cluster {
+  readonly node: Node;
+  #id: Int64 | undefined;
+  #revision = 0;
+  #revisionIndex = -1;
+
+  constructor(node: Node) {
+    this.node = node;
+  }
+
+  /** The store's statistics are slow, so they are read once for each applied entry. */
+  get revision(): number {
+    const { store } = this.node.replica;
+    if (store.loading || store.applied === this.#revisionIndex) return this.#revision;
+    this.#revisionIndex = store.applied;
+    this.#revision = store.stats().revision;
+    return this.#revision;
+  }
+
+  header(revision = this.revision): object {
+    const { log, id, raft } = this.node.replica;
+    this.#id ??= log.bootstrap && idOf(textOf(Buffer.from(log.bootstrap.clusterId)));
+    return { cluster_id: this.#id, member_id: id, revision, raft_term: raft?.term };
+  }
+
+  /** The newest state. It may be read only within a read of `executor.reading`. */
+  view(): Past {
+    const { replica, executor } = this.node;
+    return new Past(replica.store, executor.limits.history, this.revision, replica.store.logTime);
+  }
+
+  monitor(client: Client, request: EtcdRequest): void {
+    const { monitors } = this.node.connections;
+    if (monitors.isActive) monitors.addFrom(client, wordsOf(request));
+  }
+
+  /** Rejects with a Failure. */
+  async execute(client: Client, etcd: EtcdRequest, maxReplyBytes?: number): Promise<Executed> {
+    const { executor, replica } = this.node;
+    const isKnown = (): boolean => replica.versions.active >= HISTORY_VERSION;
+    // An older leader could not read the request.
+    if (!isKnown() && !(await executor.reading.behindBarrier(isKnown, false))) throw undeclared('this cluster');
+    this.monitor(client, etcd);
+    let committed: number | undefined;
+    const onCommitted = (revision: number): void => {
+      committed = revision;
+    };
+    const reply = await executor.dispatcher.executeCall(client, {
+      program: { parts: [], etcd, maxReplyBytes },
+      onCommitted,
+    });
+    if (reply instanceof Failure) throw reply;
+    const [before, hasWritten, result] = reply as EtcdResult;
+    return { result, before, after: hasWritten ? (committed ?? before + 1) : before };
+  }
+}

@@ -1,0 +1,60 @@
+/** Maps errors to the codes and texts with which etcd reports the same cause, because clients compare them. */
+import { Code, permissionDenied, refusal } from '../commands/etcd/requests.js';
+import { Failure } from '../commands/replies/reply.js';
+import { failure } from '../executor/errors.js';
+
+export interface Status {
+  readonly code: number;
+  readonly text: string;
+}
+
+export const noLeader = refusal('unavailable', 'etcdserver: no leader');
+export const stopped = refusal('unavailable', 'etcdserver: server stopped');
+export const tooManyRequests = refusal('resourceExhausted', 'etcdserver: too many requests');
+export const tooLarge = refusal('invalidArgument', 'etcdserver: request is too large');
+const timedOut = refusal('unavailable', 'etcdserver: request timed out');
+const noSpace = refusal('resourceExhausted', 'etcdserver: mvcc: database space exceeded');
+
+const byText = new Map([
+  [failure('noLeader').text, noLeader],
+  [failure('stopping').text, stopped],
+]);
+/** `Unavailable` also stands for an unknown outcome, so etcd's clients repeat no write that they have sent. */
+const byCode: Readonly<Record<string, Failure>> = {
+  NOPERM: permissionDenied,
+  OOM: noSpace,
+  MISCONF: noSpace,
+  UNKNOWN: timedOut,
+  TRYAGAIN: timedOut,
+  CLUSTERDOWN: timedOut,
+};
+
+export function statusOf(error: Failure): Status {
+  const { text } = byText.get(error.text) ?? byCode[error.code] ?? error;
+  const [, code = Code.unknown, rest = text] = /^ETCD (\d+) (.*)/s.exec(text) ?? [];
+  return { code: Number(code), text: rest };
+}
+
+/** A status as Go prints it, which is how a watch reports that it was refused. */
+export function reasonOf(error: Failure): string {
+  const { code, text } = statusOf(error);
+  const [name] = Object.entries(Code).find(([, known]) => known === code)!;
+  return `rpc error: code = ${name[0]!.toUpperCase()}${name.slice(1)} desc = ${text}`;
+}
+
+const remedies = [
+  [/Member|\/member\//, 'distributed cluster'],
+  [/\.Auth\/|\/auth\//, 'distributed user'],
+  [/snapshot/i, 'distributed backup save'],
+  [/MoveLeader|leadership/, 'distributed cluster transfer'],
+  [/hash/i, 'distributed status'],
+] as const;
+
+export function unserved(path: string): Failure {
+  const command = remedies.find(([pattern]) => pattern.test(path))?.[1];
+  const remedy = command ? `use: ${command}` : "this port has version 3 of etcd's API";
+  return refusal('unimplemented', `${path.slice(0, 100)} is not served; ${remedy}`);
+}
+
+export const malformed = (code: keyof typeof Code, error: unknown): Failure =>
+  error instanceof Failure ? error : refusal(code, `the request cannot be read: ${(error as Error).message}`);

@@ -1,0 +1,98 @@
+/**
+ * etcd's v3 API on the keys and revisions of our other protocols. Only a node with `--etcd-port` loads this directory.
+ *
+ *     listener.ts            the port; grpc.ts and gateway.ts hand this file whole messages
+ *     etcd.ts                admits calls; input.ts passes their requests to methods.ts
+ *     kv.ts, leases.ts       requests of the executor (src/commands/etcd/), and reads of history
+ *     watch/                 events from history
+ *     call.ts, gather.ts     the memory of output
+ *
+ * Invariants: a response's revision is that of its own write, or else of the state that it has read. A call counts
+ * towards the limits until it has closed and its work has ended, so a client gains nothing by cancelling calls.
+ */
+import type { Client } from '../executor/client.js';
+import { reachesLeader } from '../server/isolation.js';
+import type { EtcdPort, Node } from '../server/node.js';
+import { Auth } from './auth.js';
+import { Call, type Wire } from './call.js';
+import { Cluster } from './cluster.js';
+import { noLeader, stopped, tooManyRequests } from './errors.js';
+import { Input, type Load } from './input.js';
+import { guaranteedCalls, maxCalls } from './limits.js';
+import { Members } from './members.js';
+import type { Context, Method } from './methods.js';
+import { Watches } from './watch/watches.js';
+
+/** As in etcd, a stream that needs a leader ends after about three elections without one. */
+const maxLeaderlessSeconds = 3;
+const progressSeconds = 5;
+
+export class Services implements EtcdPort {
+  readonly calls: Record<string, number> = {};
+  readonly node: Node;
+  readonly parts: Omit<Context, 'call' | 'client'>;
+  readonly load: Load = { calls: 0, waitingBytes: 0 };
+  /** Is called when the node begins to stop. */
+  onStop: (() => void) | undefined;
+  readonly #streams = new Set<Call>();
+  #seconds = 0;
+  #leaderlessSeconds = 0;
+  #isStopped = false;
+
+  constructor(node: Node) {
+    const cluster = new Cluster(node);
+    const auth = new Auth(node);
+    this.node = node;
+    this.parts = { cluster, auth, members: new Members(cluster), watches: new Watches(cluster, auth) };
+    node.etcd = this;
+  }
+
+  get watchers(): number {
+    return this.parts.watches.count;
+  }
+
+  changed(): void {
+    this.parts.watches.schedule();
+  }
+
+  tick(): void {
+    this.parts.members.tick();
+    if (++this.#seconds % progressSeconds === 0) this.parts.watches.notifyProgress();
+    this.#leaderlessSeconds = reachesLeader(this.node.replica) ? 0 : this.#leaderlessSeconds + 1;
+    if (this.#leaderlessSeconds > maxLeaderlessSeconds)
+      for (const call of this.#streams) if (call.wire.needsLeader) call.end(noLeader);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.onStop?.();
+    for (const call of this.#streams) call.end(stopped);
+  }
+
+  isHealthy(): Promise<boolean> {
+    return this.node.executor.reading.behindBarrier(() => true, false).catch(() => false);
+  }
+
+  /** Begins a call. If it is refused, its error is sent, and the input takes no input. */
+  begin(method: Method, wire: Wire): Input {
+    const { auth } = this.parts;
+    const { peer } = wire;
+    const call = new Call(wire, this.node.connections.memory, method.open !== undefined);
+    let client: Client | undefined;
+    this.calls[method.name] = (this.calls[method.name] ?? 0) + 1;
+    try {
+      if (this.#isStopped) throw stopped;
+      if (this.load.calls >= maxCalls && peer.calls >= guaranteedCalls) throw tooManyRequests;
+      if (method.isOpen) auth.checkEncryption(peer);
+      else client = auth.clientOf(wire);
+      if (wire.needsLeader && !reachesLeader(this.node.replica)) throw noLeader;
+    } catch (error) {
+      call.end(this.node.executor.internalErrors.toReply(error));
+    }
+    if (method.open && !call.isEnded) {
+      this.#streams.add(call);
+      call.closers.add(() => this.#streams.delete(call));
+    }
+    return new Input(this.load, method, { ...this.parts, call, client: client! });
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * etcd's JSON gateway over HTTP/1.1, which Patroni uses: `POST /v3/kv/put` and so on, `/version` and `/health`. A call
+ * has one request, and a stream answers with a line for each response.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { Code, refusal } from '../commands/etcd/requests.js';
+import type { Failure } from '../commands/replies/reply.js';
+import type { Peer, Wire } from './call.js';
+import { malformed, type Status, statusOf, tooLarge, unserved } from './errors.js';
+import type { Services } from './etcd.js';
+import type { Input } from './input.js';
+import { maxJsonReplyBytes, maxLoginBytes, maxMessageBytes, maxStreamedBytes } from './limits.js';
+import { etcdVersion } from './members.js';
+import { encode, type Pieces } from './messages.js';
+import { type Method, methods } from './methods.js';
+
+const methodsByPath = new Map(
+  methods.flatMap((method) =>
+    method.paths.flatMap((path) => [`/v3/${path}`, `/v3beta/${path}`].map((one) => [one, method] as const)),
+  ),
+);
+
+const httpStatuses: Readonly<Record<number, number>> = {
+  [Code.invalidArgument]: 400,
+  [Code.notFound]: 404,
+  [Code.permissionDenied]: 403,
+  [Code.resourceExhausted]: 429,
+  [Code.failedPrecondition]: 400,
+  [Code.outOfRange]: 400,
+  [Code.unimplemented]: 501,
+  [Code.unavailable]: 503,
+  [Code.unauthenticated]: 401,
+};
+
+/** A browser names the origin of every POST, and no page has the origin of this port. */
+const fromPage = refusal('permissionDenied', 'web pages may not use this port');
+
+const lineOf = (value: object, replacer?: (name: string, value: unknown) => unknown): Buffer =>
+  Buffer.from(`${JSON.stringify(value, replacer)}\n`);
+
+/** As etcd does, the gateway leaves out the fields that have their default value. Numbers are text. */
+const withoutDefaults = (name: string, value: unknown): unknown =>
+  value === '0' || value === '' || value === false || (name === 'type' && value === 'PUT') ? undefined : value;
+
+/** Protobuf's JSON also allows names in camel case. */
+function withFieldNames(_: string, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  const snakeCase = (name: string): string => name.replace(/(?<=[a-z])[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [snakeCase(name), field]));
+}
+
+class JsonWire implements Wire {
+  readonly peer: Peer;
+  readonly token: string | undefined;
+  readonly needsLeader: boolean;
+  readonly maxReplyBytes = maxJsonReplyBytes;
+  readonly #response: ServerResponse;
+  readonly #method: Method | undefined;
+
+  constructor({ headers }: IncomingMessage, response: ServerResponse, method: Method | undefined, peer: Peer) {
+    this.#response = response;
+    this.#method = method;
+    this.peer = peer;
+    this.token = headers.authorization || undefined;
+    this.needsLeader = headers['grpc-metadata-hasleader'] === 'true';
+  }
+
+  frame(message: Pieces): Pieces {
+    const { response: type, open } = this.#method!;
+    const result = type.toObject(type.decode(Buffer.concat(message)), { longs: String, enums: String, bytes: String });
+    return [lineOf(open ? { result } : result, withoutDefaults)];
+  }
+
+  write(bytes: Uint8Array, done: () => void): void {
+    this.#response.write(bytes, done);
+  }
+
+  end(error: Status | undefined, lastBytes?: Uint8Array): void {
+    const response = this.#response;
+    if (!error) return void response.end(lastBytes);
+    const { code, text } = error;
+    const status = httpStatuses[code] ?? 500;
+    if (!response.headersSent) response.statusCode = status;
+    const ofStream = { error: { grpc_code: code, http_code: status, message: text } };
+    response.end(lineOf(this.#method?.open ? ofStream : { error: text, code, message: text }));
+    response.req.resume();
+  }
+
+  abort(): void {
+    this.#response.destroy();
+  }
+}
+
+function readRequest(request: IncomingMessage, { request: type, open, isOpen }: Method, input: Input): void {
+  // Base64 has four characters for three bytes.
+  const maxBytes = open ? maxStreamedBytes : isOpen ? maxLoginBytes : (3 * maxMessageBytes) / 2;
+  const isChunked = request.headers['transfer-encoding'] !== undefined;
+  const length = isChunked ? maxBytes : Number(request.headers['content-length'] ?? 0);
+  if (length > maxBytes) return void input.call.end(tooLarge);
+  const read = (): void => {
+    const body = Buffer.allocUnsafe(length);
+    let filled = 0;
+    request.on('data', (chunk: Buffer) => {
+      input.progress(chunk.length);
+      if (filled + chunk.length > length) input.call.end(tooLarge);
+      filled += chunk.copy(body, filled);
+    });
+    request.on('end', () => {
+      if (!input.takesInput) return;
+      try {
+        input.take(encode(type, type.fromObject(JSON.parse(body.toString('utf8', 0, filled) || '{}', withFieldNames))));
+      } catch (error) {
+        input.call.end(malformed('invalidArgument', error));
+      }
+      input.endInput();
+    });
+  };
+  if (input.expect(length, read)) read();
+}
+
+export function serveJson(services: Services, request: IncomingMessage, response: ServerResponse, peer: Peer): void {
+  const [path] = request.url!.split('?') as [string];
+  const method = methodsByPath.get(path);
+  const wire = new JsonWire(request, response, method, peer);
+  response.setHeader('Content-Type', 'application/json');
+  try {
+    if (request.headers.origin !== undefined) throw fromPage;
+    services.parts.auth.checkEncryption(peer);
+    if (path !== '/version' && path !== '/health' && (!method || request.method !== 'POST'))
+      throw unserved(`${request.method} ${path}`);
+  } catch (error) {
+    return void wire.end(statusOf(error as Failure));
+  }
+  if (method) {
+    const input = services.begin(method, wire);
+    const close = (): void => input.call.close();
+    // A response that waits behind another on its connection gets no event of its own.
+    request.socket.once('close', close);
+    response.on('close', () => {
+      request.socket.off('close', close);
+      close();
+    });
+    readRequest(request, method, input);
+  } else if (path === '/version') wire.end(undefined, lineOf({ etcdserver: etcdVersion, etcdcluster: '3.5.0' }));
+  else
+    void services.isHealthy().then((isHealthy) => {
+      response.statusCode = isHealthy ? 200 : 503;
+      wire.end(undefined, lineOf({ health: `${isHealthy}`, reason: isHealthy ? '' : 'RAFT NO LEADER' }));
+    });
+}

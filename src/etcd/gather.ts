@@ -1,0 +1,94 @@
+/**
+ * Builds a message from reads of the store, in steps between which the node goes on. gRPC states the length of a
+ * message first, so all of it is in memory before it is sent.
+ *
+ * Invariant: each step but the very first has reserved its memory. A message that outgrows a pool gives its memory
+ * back, and begins again in the next one, so that no call waits for one pool while it holds another.
+ */
+import { stepBytes } from '../commands/etcd/range-scan.js';
+import { replyTooLong } from '../commands/etcd/requests.js';
+import { budgetedBytes, mediumBytes } from '../commands/replies/chunks.js';
+import type { Slice } from '../executor/slice.js';
+import { forgetCost, takeDeferredCost } from '../lua/deferred-cost.js';
+import type { Lease, Pool } from '../server/clients/memory/pool.js';
+import type { Node } from '../server/node.js';
+import { type Call, uncountedBytes } from './call.js';
+import type { Pieces } from './messages.js';
+
+export interface Step {
+  readonly piece: Uint8Array;
+  /** The memory that the scan keeps for its next step. */
+  readonly heldBytes?: number;
+}
+/** Yields after each step but the last. The store may change at each yield. */
+export type Scan = Generator<Step, Step>;
+
+export interface Gathered {
+  readonly pieces: Pieces;
+  readonly lease: Lease | undefined;
+}
+
+function advance(scan: Scan, slice: Slice): IteratorResult<Step, Step> {
+  forgetCost();
+  const next = scan.next();
+  slice.spend(4 * takeDeferredCost() + (next.value.piece.length >> 2));
+  return next;
+}
+
+/** Resolves with undefined if the message exceeds `maxBytes`. */
+async function gatherIn({ executor }: Node, call: Call, scan: Scan, pool: Pool, maxBytes: number) {
+  const lease = call.lease(pool);
+  const pieces: Uint8Array[] = [];
+  let isComplete = false;
+  try {
+    for (let [bytes, heldBytes] = [0, 0]; bytes + heldBytes <= maxBytes; ) {
+      await call.reserve(lease, bytes + heldBytes + stepBytes);
+      const { done, value } = await executor.reading.again((_, slice) => advance(scan, slice));
+      // The library writes into a shared buffer, all of which a short piece would keep.
+      pieces.push(value.piece.length < budgetedBytes ? new Uint8Array(value.piece) : value.piece);
+      bytes += value.piece.length;
+      heldBytes = value.heldBytes ?? 0;
+      if (!call.isClosed) lease.resize(bytes + heldBytes);
+      isComplete = done === true && bytes <= maxBytes;
+      if (isComplete) return { pieces, lease };
+    }
+    return undefined;
+  } finally {
+    if (!isComplete) call.release(lease);
+  }
+}
+
+/** Gathers a message that is known to be long. Rejects with a Failure. */
+export async function gatherLong(node: Node, call: Call, begin: () => Scan): Promise<Gathered> {
+  const { medium_replies, long_replies } = node.connections.memory.pools;
+  const maxBytes = Math.min(node.executor.limits.replyBytes, call.wire.maxReplyBytes);
+  const gathered =
+    (await gatherIn(node, call, begin(), medium_replies, mediumBytes)) ??
+    (await gatherIn(node, call, begin(), long_replies, maxBytes));
+  if (!gathered) throw replyTooLong(maxBytes);
+  return gathered;
+}
+
+/** `barrier` says what the first read waits for. Rejects with a Failure. */
+export async function gather(
+  node: Node,
+  call: Call,
+  barrier: 'none' | 'writes' | 'time',
+  begin: () => Scan,
+): Promise<Gathered> {
+  const { reading } = node.executor;
+  const { memory } = node.connections;
+  const tryOneStep = (_: unknown, slice: Slice): Gathered | Pool | undefined => {
+    const { done, value } = advance(begin(), slice);
+    const { length } = value.piece;
+    if (!done) return undefined;
+    if (length <= uncountedBytes) return { pieces: [value.piece], lease: undefined };
+    const pool = length < budgetedBytes ? memory.pools.replies : memory.poolOfReply(length);
+    return pool.hasSpace() ? { pieces: [value.piece], lease: call.leaseOfReply(length) } : pool;
+  };
+  const isStale = barrier === 'none' && !node.replica.rejoining.refusesClients;
+  const first = await (isStale ? reading.again(tryOneStep) : reading.behindBarrier(tryOneStep, barrier === 'time'));
+  const short =
+    first && 'blockedMs' in first ? await reading.retryUntilSpace<Gathered | undefined>(tryOneStep, first) : first;
+  return short ?? gatherLong(node, call, begin);
+}

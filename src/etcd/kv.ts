@@ -1,0 +1,110 @@
+/**
+ * The service KV. A range is read on this node, from the history of one revision, so nothing is pinned. All else is one
+ * request of the executor, and takes one revision.
+ */
+import { RangeScan } from '../commands/etcd/range-scan.js';
+import { compacted, denialOfRead, type Operation, permissionDenied, type Range } from '../commands/etcd/requests.js';
+import { type KeysResult, keysIn, type OperationResult, type TxnResult } from '../commands/etcd/results.js';
+import type { StoredRange } from '../commands/history/reader.js';
+import { sizeOf } from '../commands/replies/reply.js';
+import type { Client } from '../executor/client.js';
+import { pause } from '../executor/pause.js';
+import { type Call, uncountedBytes } from './call.js';
+import type { Cluster, Executed } from './cluster.js';
+import { type Gathered, gather, type Scan } from './gather.js';
+import { encode, keyValueMessage, nested, type Pieces, type RangeRequest, type RequestOp, types } from './messages.js';
+import { operationOf, rangeOperation } from './operations.js';
+
+/** Throws unless the client may read a range. */
+export function checkRead({ node }: Cluster, client: Client, range: StoredRange): void {
+  const denial = denialOfRead(node.replica.users.permissionsOf(client.identity), range);
+  if (!denial) return;
+  node.denials.add(client, denial, 'toplevel');
+  throw permissionDenied;
+}
+
+/** The histories of a range. If they change, keys appear or vanish without events. */
+export const historiesOf = (cluster: Cluster, range: StoredRange): string =>
+  cluster
+    .view()
+    .partsOf(range)
+    .map(([{ declaration }]) => declaration.id)
+    .join();
+
+function* scanRange(cluster: Cluster, client: Client, request: Range): Scan {
+  const [, range, , , revision] = request;
+  checkRead(cluster, client, range);
+  const newest = cluster.view();
+  const first = revision > 0 ? newest.checkedAt(revision, range) : newest;
+  const scan = new RangeScan(request);
+  let kvs = scan.step(first).map(keyValueMessage);
+  const histories = scan.isDone ? '' : historiesOf(cluster, range);
+  while (!scan.isDone) {
+    yield { piece: encode(types.RangeResponse, { kvs }), heldBytes: scan.heldBytes };
+    const view = cluster.view().at(first.revision, first.timeMs);
+    if (view.floorOf(range) > view.revision || historiesOf(cluster, range) !== histories) throw compacted;
+    kvs = scan.step(view).map(keyValueMessage);
+  }
+  const header = cluster.header(newest.revision);
+  return { piece: encode(types.RangeResponse, { header, kvs, more: scan.hasMore, count: scan.count }) };
+}
+
+export function range(cluster: Cluster, call: Call, client: Client, request: RangeRequest): Promise<Gathered> {
+  const operation = rangeOperation(request);
+  cluster.monitor(client, operation);
+  return gather(cluster.node, call, request.serializable ? 'none' : 'writes', () =>
+    scanRange(cluster, client, operation),
+  );
+}
+
+const responseFields = {
+  range: 'response_range',
+  put: 'response_put',
+  delete: 'response_delete_range',
+  txn: 'response_txn',
+} as const;
+
+/** Encodes a response. It yields before each long chunk of keys, so that its caller can pause. */
+function* responseOf(
+  operation: Operation,
+  result: OperationResult,
+  executed: Executed,
+  ownHeader?: object,
+): Generator<void, Pieces> {
+  const { before, after } = executed;
+  if (operation[0] === 'txn') {
+    const [hasSucceeded, results] = result as TxnResult;
+    const pieces = [encode(types.TxnResponse, { header: ownHeader ?? {}, succeeded: hasSucceeded === 1 })];
+    for (const [at, one] of operation[hasSucceeded ? 2 : 3].entries()) {
+      const response = yield* responseOf(one, results[at]!, executed);
+      pieces.push(
+        ...nested(types.TxnResponse, 'responses', nested(types.ResponseOp, responseFields[one[0]], response)),
+      );
+    }
+    return pieces;
+  }
+  const [hasWritten, chunks, count, hasMore] = result as KeysResult;
+  const header = ownHeader ?? { revision: hasWritten ? after : before };
+  const keysOf = (chunk = '') => keysIn(chunk, (one) => (one > before ? after : one)).map(keyValueMessage);
+  if (operation[0] === 'put') return [encode(types.PutResponse, { header, prev_kv: keysOf(chunks[0])[0] })];
+  const isRange = operation[0] === 'range';
+  const type = isRange ? types.RangeResponse : types.DeleteRangeResponse;
+  const pieces = [encode(type, isRange ? { header, count, more: hasMore === 1 } : { header, deleted: count })];
+  for (const chunk of chunks) {
+    if (chunk.length > uncountedBytes) yield;
+    pieces.push(encode(type, { [isRange ? 'kvs' : 'prev_kvs']: keysOf(chunk) }));
+  }
+  return pieces;
+}
+
+export async function execute(cluster: Cluster, call: Call, client: Client, request: RequestOp): Promise<Gathered> {
+  const operation = operationOf(request);
+  const executed = await cluster.execute(client, operation, call.wire.maxReplyBytes);
+  const bytes = sizeOf(executed.result);
+  const lease = bytes > uncountedBytes ? call.leaseOfReply(bytes) : undefined;
+  const steps = responseOf(operation, executed.result as OperationResult, executed, cluster.header(executed.after));
+  for (let next = steps.next(); ; next = steps.next()) {
+    if (next.done) return { pieces: next.value, lease };
+    await pause(cluster.node);
+  }
+}

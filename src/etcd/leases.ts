@@ -1,0 +1,101 @@
+/** The service Lease. src/commands/etcd/leases.ts has what its requests do. */
+import {
+  allLeases,
+  attachedIn,
+  attachmentsOf,
+  findLease,
+  isAttached,
+  LEASE_BYTES,
+  leaseIn,
+} from '../commands/etcd/leases.js';
+import { pointOf, refusal } from '../commands/etcd/requests.js';
+import type { StoredRange } from '../commands/history/reader.js';
+import type { Client } from '../executor/client.js';
+import { clientKey } from '../protocol/databases.js';
+import type { Call } from './call.js';
+import type { Cluster } from './cluster.js';
+import { type Gathered, gather, type Scan } from './gather.js';
+import { checkRead } from './kv.js';
+import { maxLeaseSeconds, minLeaseSeconds } from './limits.js';
+import { bytesOf, encode, type Int64, idOf, idText, type LeaseRequest, numberOf, textOf, types } from './messages.js';
+
+const ttlTooLarge = refusal('outOfRange', 'etcdserver: too large lease TTL');
+const bytesPerStep = 64 * 1024;
+
+/** The id 0 names no lease, but its key must not be a prefix of the others. */
+const leaseOf = (id: Int64): string => idText(id).padStart(LEASE_BYTES, '\0');
+
+export async function grant(cluster: Cluster, client: Client, { ID, TTL }: LeaseRequest): Promise<object> {
+  if (numberOf(TTL) > maxLeaseSeconds) throw ttlTooLarge;
+  // Like etcd's, our ids are positive, and have the same number of digits.
+  const random = Buffer.from(cluster.node.env.random.bytes(LEASE_BYTES));
+  random[0] = (random[0]! & 0x3f) | 0x40;
+  const lease = idText(ID) || textOf(random);
+  const seconds = Math.max(numberOf(TTL), minLeaseSeconds);
+  const { after } = await cluster.execute(client, ['grant', lease, seconds]);
+  return { header: cluster.header(after), ID: idOf(lease), TTL: seconds };
+}
+
+export async function revoke(cluster: Cluster, client: Client, { ID }: LeaseRequest): Promise<object> {
+  const ended = await cluster.execute(client, ['revoke', leaseOf(ID)]);
+  const { after } = ended.result[0] ? await cluster.execute(client, ['release', leaseOf(ID)]) : ended;
+  return { header: cluster.header(after) };
+}
+
+/** Renews several leases in one request, and answers each. A lease that does not exist has the TTL 0. */
+export async function keepAlive(
+  cluster: Cluster,
+  client: Client,
+  requests: readonly LeaseRequest[],
+): Promise<object[]> {
+  const leases = [...new Set(requests.map(({ ID }) => leaseOf(ID)))];
+  const { result, after } = await cluster.execute(client, ['renew', leases]);
+  const seconds = new Map(leases.map((lease, at) => [lease, result[at]]));
+  const header = cluster.header(after);
+  return requests.map(({ ID }) => ({ header, ID, TTL: seconds.get(leaseOf(ID)) }));
+}
+
+/** Encodes a range of records, a page in each step. A record that comes or goes meanwhile may be missing. */
+function* scanPages(
+  cluster: Cluster,
+  range: StoredRange,
+  pieceOf: (keys: string[], isLast: boolean) => Uint8Array,
+): Scan {
+  for (let [from] = range; ; ) {
+    const keys: string[] = [];
+    let bytes = 0;
+    for (const key of cluster.view().records([from, range[1]], 128)) {
+      bytes += 64 + key.length;
+      keys.push(key);
+      if (bytes >= bytesPerStep) break;
+    }
+    if (bytes < bytesPerStep) return { piece: pieceOf(keys, true) };
+    from = `${keys.at(-1)}\0`;
+    yield { piece: pieceOf(keys, false) };
+  }
+}
+
+export function timeToLive(cluster: Cluster, call: Call, client: Client, request: LeaseRequest): Promise<Gathered> {
+  const { ID } = request;
+  const id = leaseOf(ID);
+  const pieceOf = (attachments: string[], isLast: boolean): Uint8Array => {
+    const view = cluster.view();
+    const lease = view.hasHistory ? findLease(view, id) : undefined;
+    const attached = lease ? attachments.filter((one) => isAttached(view, one)).map(attachedIn) : [];
+    for (const key of attached) checkRead(cluster, client, pointOf(key));
+    const keys = attached.map((key) => bytesOf(clientKey(key)));
+    const TTL = lease ? Math.max(0, Math.floor((lease.deadline - view.timeMs) / 1_000)) : -1;
+    const rest = isLast && { header: cluster.header(), ID, TTL, grantedTTL: lease?.seconds };
+    return encode(types.LeaseTimeToLiveResponse, { keys, ...rest });
+  };
+  const [from, to] = attachmentsOf(id);
+  return gather(cluster.node, call, 'time', () => scanPages(cluster, [from, request.keys ? to : from], pieceOf));
+}
+
+export function list(cluster: Cluster, call: Call): Promise<Gathered> {
+  const pieceOf = (keys: string[], isLast: boolean): Uint8Array => {
+    const leases = cluster.view().hasHistory ? keys.map((key) => ({ ID: idOf(leaseIn(key)) })) : [];
+    return encode(types.LeaseLeasesResponse, { header: isLast ? cluster.header() : undefined, leases });
+  };
+  return gather(cluster.node, call, 'writes', () => scanPages(cluster, allLeases, pieceOf));
+}

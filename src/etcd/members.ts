@@ -1,0 +1,85 @@
+/** The members with the URLs of their etcd ports, and the status of this one. */
+import { formatAddress, parseAddress } from '../protocol/address.js';
+import { Kind, takesPart } from '../replica/membership/members.js';
+import type { Cluster } from './cluster.js';
+
+/** Kubernetes trusts requests for the progress of a watch only from 3.5.13 on. */
+export const etcdVersion = '3.5.21';
+/** How long a list waits for a member whose URL is not known yet. */
+const urlTimeoutMs = 250;
+
+export class Members {
+  readonly #cluster: Cluster;
+  /** The last URL of each member, which stays in the list while the member is down. */
+  readonly #urls = new Map<number, string | undefined>();
+  #linkChanges = -1;
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    cluster.node.replica.peers.on('etcd', () => this.#ownUrl);
+  }
+
+  get #scheme(): string {
+    return this.#cluster.node.env.network.tls?.dials ? 'https' : 'http';
+  }
+
+  get #ownUrl(): string {
+    const { address, options } = this.#cluster.node.replica;
+    return (
+      options.etcdUrl ?? `${this.#scheme}://${formatAddress({ ...parseAddress(address), port: options.etcdPort! })}`
+    );
+  }
+
+  async #ask(id: number): Promise<void> {
+    const answer = await this.#cluster.node.replica.peers.askOne(id, ['etcd', 'url']);
+    if (answer !== undefined) this.#urls.set(id, typeof answer === 'string' ? answer : undefined);
+  }
+
+  /** To be called every second. A member changes its URL only by a restart, which changes its link. */
+  tick(): void {
+    const { links, roster } = this.#cluster.node.replica;
+    for (const { id } of roster.peers)
+      if (links.changes !== this.#linkChanges || this.#urls.get(id) === undefined) void this.#ask(id);
+    this.#linkChanges = links.changes;
+  }
+
+  /** Clients ask before their login, so the list has the addresses of the other ports only with `showsPeers`. */
+  async list(showsPeers: boolean): Promise<object> {
+    const { replica, env, executor } = this.#cluster.node;
+    if (replica.roster.applied.length === 0) await executor.reading.behindBarrier(() => {}, false);
+    const members = replica.roster.applied.filter(takesPart);
+    const unknown = members.filter(({ id }) => id !== replica.id && this.#urls.get(id) === undefined);
+    await new Promise<unknown>((resolve) => {
+      const timer = env.timers.after(urlTimeoutMs, () => resolve(undefined));
+      void Promise.all(unknown.map(({ id }) => this.#ask(id))).then(() => resolve(timer.cancel()));
+    });
+    this.#urls.set(replica.id, this.#ownUrl);
+    return {
+      header: this.#cluster.header(),
+      members: members.map(({ id, address, kind }) => ({
+        ID: id,
+        name: `node-${id}`,
+        peerURLs: showsPeers ? [`${this.#scheme}://${address}`] : [],
+        clientURLs: [this.#urls.get(id) ?? []].flat(),
+        isLearner: kind === Kind.learner,
+      })),
+    };
+  }
+
+  status(): object {
+    const { store, raft, roster, id } = this.#cluster.node.replica;
+    const { logicalBytes, applied } = store.stats();
+    return {
+      header: this.#cluster.header(),
+      version: etcdVersion,
+      dbSize: logicalBytes,
+      dbSizeInUse: logicalBytes,
+      leader: raft?.leader,
+      raftIndex: raft?.commit,
+      raftTerm: raft?.term,
+      raftAppliedIndex: applied,
+      errors: raft?.leader ? [] : ['etcdserver: no leader'],
+      isLearner: roster.applied.some((member) => member.id === id && member.kind === Kind.learner),
+    };
+  }
+}

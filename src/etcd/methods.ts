@@ -1,0 +1,126 @@
+/** The methods of etcd's API that are served. */
+import type { Type } from 'protobufjs/light.js';
+import type { Client } from '../executor/client.js';
+import type { Auth } from './auth.js';
+import type { Call } from './call.js';
+import type { Cluster } from './cluster.js';
+import type { Gathered } from './gather.js';
+import { execute, range } from './kv.js';
+import { grant, keepAlive, list, revoke, timeToLive } from './leases.js';
+import type { Members } from './members.js';
+import { encode, type Int64, type LeaseRequest, numberOf, types, type WatchRequest } from './messages.js';
+import type { Watches } from './watch/watches.js';
+
+export interface Context {
+  readonly cluster: Cluster;
+  readonly auth: Auth;
+  readonly members: Members;
+  readonly watches: Watches;
+  readonly call: Call;
+  /** Undefined for a method that needs no login. */
+  readonly client: Client;
+}
+
+export interface Method {
+  /** As in gRPC's path. */
+  readonly service: string;
+  readonly name: string;
+  /** Below /v3/ in the gateway. */
+  readonly paths: readonly string[];
+  readonly request: Type;
+  readonly response: Type;
+  /** Whether it may begin without a login. */
+  readonly isOpen: boolean;
+  /** Returns the response, or its encoding. */
+  readonly answer?: (context: Context, request: never) => object | Promise<object | Gathered>;
+  /** For a stream: returns what handles its requests. */
+  readonly open?: (context: Context) => (requests: never[]) => Promise<void>;
+}
+
+function method(names: string, request: Type, response: Type, rest: Partial<Method>): Method {
+  const [service, name, ...paths] = names.split(' ') as [string, string, ...string[]];
+  return { service, name, paths, request, response, isOpen: false, ...rest };
+}
+const unary = (names: string, request: Type, response: Type, answer: Method['answer'] & {}, isOpen = false): Method =>
+  method(names, request, response, { answer, isOpen });
+
+const write = (name: string, path: string, field: string): Method => {
+  const [request, response] = ['Request', 'Response'].map((kind) => types[(name + kind) as keyof typeof types]);
+  return unary(`KV ${name} ${path}`, request!, response!, ({ cluster, call, client }, message) =>
+    execute(cluster, call, client, { [field]: message }),
+  );
+};
+const onlyHeader = ({ cluster }: Context): object => ({ header: cluster.header() });
+
+export const methods: readonly Method[] = [
+  unary('KV Range kv/range', types.RangeRequest, types.RangeResponse, ({ cluster, call, client }, request) =>
+    range(cluster, call, client, request),
+  ),
+  write('Put', 'kv/put', 'request_put'),
+  write('DeleteRange', 'kv/deleterange', 'request_delete_range'),
+  write('Txn', 'kv/txn', 'request_txn'),
+  unary(
+    'KV Compact kv/compaction',
+    types.CompactionRequest,
+    types.Headed,
+    async ({ cluster, client }, request: { revision: Int64 }) => {
+      const { after } = await cluster.execute(client, ['compact', numberOf(request.revision)]);
+      return { header: cluster.header(after) };
+    },
+  ),
+  // As in etcd, each new watcher is refused by itself, which makes clients log in again.
+  method('Watch Watch watch', types.WatchRequest, types.WatchResponse, {
+    isOpen: true,
+    open: ({ watches, call }): ((requests: WatchRequest[]) => Promise<void>) => watches.open(call),
+  }),
+  unary('Lease LeaseGrant lease/grant', types.LeaseGrantRequest, types.LeaseResponse, ({ cluster, client }, request) =>
+    grant(cluster, client, request),
+  ),
+  unary('Lease LeaseRevoke lease/revoke kv/lease/revoke', types.Lease, types.Headed, ({ cluster, client }, request) =>
+    revoke(cluster, client, request),
+  ),
+  method('Lease LeaseKeepAlive lease/keepalive', types.Lease, types.LeaseResponse, {
+    open:
+      ({ cluster, auth, call }) =>
+      async (requests: LeaseRequest[]) => {
+        for (const response of await keepAlive(cluster, auth.clientOf(call.wire, true), requests))
+          call.send([encode(types.LeaseResponse, response)]);
+      },
+  }),
+  unary(
+    'Lease LeaseTimeToLive lease/timetolive kv/lease/timetolive',
+    types.LeaseTimeToLiveRequest,
+    types.LeaseTimeToLiveResponse,
+    ({ cluster, call, client }, request) => timeToLive(cluster, call, client, request),
+  ),
+  unary('Lease LeaseLeases lease/leases kv/lease/leases', types.Empty, types.LeaseLeasesResponse, ({ cluster, call }) =>
+    list(cluster, call),
+  ),
+  unary(
+    'Cluster MemberList cluster/member/list',
+    types.Empty,
+    types.MemberListResponse,
+    ({ members, auth, call }) => members.list(auth.accepts(call.wire)),
+    true,
+  ),
+  unary('Maintenance Status maintenance/status', types.Empty, types.StatusResponse, ({ members }) => members.status()),
+  unary('Maintenance Alarm maintenance/alarm', types.Empty, types.Headed, onlyHeader),
+  unary('Maintenance Defragment maintenance/defragment', types.Empty, types.Headed, onlyHeader),
+  unary(
+    'Auth AuthStatus auth/status',
+    types.Empty,
+    types.AuthStatusResponse,
+    ({ cluster }) => ({ header: cluster.header(), enabled: !cluster.node.replica.users.isOpen }),
+    true,
+  ),
+  unary(
+    'Auth Authenticate auth/authenticate',
+    types.AuthenticateRequest,
+    types.AuthenticateResponse,
+    async ({ cluster, auth, call }, { name, password }: { name: string; password: string }) => {
+      const token = await auth.authenticate(call, name, password);
+      return { header: cluster.header(), token };
+    },
+    true,
+  ),
+];

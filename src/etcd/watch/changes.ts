@@ -1,0 +1,116 @@
+/** Reads the changes of history in slices of whole revisions, and encodes them as etcd's events. */
+import { stepBytes } from '../../commands/etcd/range-scan.js';
+import { compacted, contains, isPoint } from '../../commands/etcd/requests.js';
+import type { Past } from '../../commands/etcd/view.js';
+import type { HistoryReader, Place, StoredRange } from '../../commands/history/reader.js';
+import { clientKey, storedRange } from '../../protocol/databases.js';
+import type { Cluster } from '../cluster.js';
+import type { Scan } from '../gather.js';
+import { historiesOf } from '../kv.js';
+import { bytesOf, encode, keyValueMessage, types } from '../messages.js';
+
+/** A slice ends with the revision in which it reaches this many changes. */
+const changesPerSlice = 500;
+/** A revision with more changes is large, and gets no slice. */
+const maxSliceChanges = 2_500;
+
+const EventType = { put: 0, delete: 1 } as const;
+
+/** Which events a watcher wants. `filters` has the types of those that it does not. */
+export interface Selection {
+  readonly range: StoredRange;
+  readonly filters: readonly number[];
+  readonly wantsPrevious: boolean;
+}
+
+/** One change of a key. It keeps its encodings, which many watchers may share. */
+export class Change {
+  readonly revision: number;
+  readonly key: string;
+  readonly #reader: HistoryReader;
+  readonly #encodings: ({ readonly type: number; readonly piece: Uint8Array } | null | undefined)[] = [];
+
+  constructor(reader: HistoryReader, [revision, key]: Place) {
+    this.#reader = reader;
+    this.revision = revision;
+    this.key = key;
+  }
+
+  /** The event, as a piece of a response. Undefined if it is filtered, or the key was and is no string. */
+  eventFor(view: Past, { filters, wantsPrevious }: Selection): Uint8Array | undefined {
+    const at = Number(wantsPrevious);
+    if (this.#encodings[at] === undefined) this.#encodings[at] = this.#encode(view, wantsPrevious);
+    const event = this.#encodings[at];
+    return event && !filters.includes(event.type) ? event.piece : undefined;
+  }
+
+  #encode(view: Past, wantsPrevious: boolean) {
+    const { key, revision } = this;
+    const reader = this.#reader;
+    const after = view.keyValueOf(key, reader, reader.at(key, revision));
+    const needsOld = !after || (wantsPrevious && after.creation !== revision);
+    const before = needsOld ? view.keyValueOf(key, reader, reader.change([revision, key]).before) : undefined;
+    if (!after && !before) return null;
+    const type = after ? EventType.put : EventType.delete;
+    const kv = after ? keyValueMessage(after) : { key: bytesOf(clientKey(key)), mod_revision: revision };
+    const prev_kv = wantsPrevious && before ? keyValueMessage(before) : undefined;
+    return { type, piece: encode(types.WatchResponse, { events: [{ type, kv, prev_kv }] }) };
+  }
+}
+
+/** All changes of a range up to `end`, by revision and key. If `end` has not moved, the next revision is large. */
+export interface ChangeSlice {
+  readonly changes: readonly Change[];
+  readonly end: number;
+}
+
+export const allKeys = storedRange(0);
+
+/** A range with few versions is read by key, so its watcher need not pass the changes of all other keys. */
+function placesOf(reader: HistoryReader, range: StoredRange, after: number, isShared: boolean): Iterable<Place> {
+  if (isShared) return reader.changes(after, 16);
+  return (!isPoint(range) && reader.changesOfFew(range, after, changesPerSlice)) || reader.changesIn(range, after);
+}
+
+export function sliceOf(view: Past, range: StoredRange, after: number, last: number): ChangeSlice {
+  const changes: Change[] = [];
+  let end = last;
+  for (const [reader, part] of view.partsOf(range)) {
+    let count = 0;
+    let previous = 0;
+    for (const place of placesOf(reader, part, after, range === allKeys)) {
+      const [revision, key] = place;
+      if (revision > end) break;
+      if (count >= (revision === previous ? maxSliceChanges : changesPerSlice)) {
+        end = revision - 1;
+        break;
+      }
+      count++;
+      previous = revision;
+      if (contains(range, key)) changes.push(new Change(reader, place));
+    }
+  }
+  return { changes: changes.filter(({ revision }) => revision <= end).sort((a, b) => a.revision - b.revision), end };
+}
+
+/** Encodes the events of one large revision. */
+export function* scanRevision(cluster: Cluster, selection: Selection, revision: number, histories: string): Scan {
+  const { range } = selection;
+  for (let lastKey: string | undefined; ; ) {
+    const view = cluster.view();
+    if (view.floorOf(range) >= revision || historiesOf(cluster, range) !== histories) throw compacted;
+    const events: Uint8Array[] = [];
+    let bytes = 0;
+    for (const [reader, part] of view.partsOf([lastKey === undefined ? range[0] : `${lastKey}\0`, range[1]]))
+      for (const place of reader.changesIn(part, revision - 1)) {
+        if (bytes >= stepBytes || place[0] > revision || place[1] >= part[1]) break;
+        const event = new Change(reader, place).eventFor(view, selection);
+        if (event) events.push(event);
+        bytes += 512 + (event?.length ?? 0);
+        lastKey = place[1];
+      }
+    const step = { piece: Buffer.concat(events) };
+    if (bytes < stepBytes) return step;
+    yield step;
+  }
+}

@@ -1,0 +1,364 @@
+/**
+ * The service Watch. All events come from history, so a watcher is only a range and a position, and goes on at any
+ * node. Those that keep up share one scan after each apply. One that cannot take its events falls behind, holds none of
+ * them, and catches up alone.
+ *
+ * Invariants:
+ * - A watcher gets every event up to its position once, in order, and in whole revisions.
+ * - No progress is reported beyond the position of a watcher for which it speaks.
+ * - A watcher whose next events are no longer kept ends with `compact_revision`.
+ */
+import { permissionDenied, undeclared } from '../../commands/etcd/requests.js';
+import type { Past } from '../../commands/etcd/view.js';
+import { shownKey } from '../../commands/history/scope.js';
+import { budgetedBytes, mediumBytes } from '../../commands/replies/chunks.js';
+import { Failure } from '../../commands/replies/reply.js';
+import type { Slice } from '../../executor/slice.js';
+import { forgetCost, takeDeferredCost } from '../../lua/deferred-cost.js';
+import type { Auth } from '../auth.js';
+import type { Call } from '../call.js';
+import type { Cluster } from '../cluster.js';
+import { reasonOf, statusOf, tooManyRequests } from '../errors.js';
+import { gatherLong } from '../gather.js';
+import { checkRead, historiesOf } from '../kv.js';
+import { maxWatchers } from '../limits.js';
+import {
+  type Int64,
+  idText,
+  lengthOf,
+  numberOf,
+  textOf,
+  type WatchCreateRequest,
+  type WatchRequest,
+} from '../messages.js';
+import { rangeOf } from '../operations.js';
+import { allKeys, type Change, type ChangeSlice, scanRevision, sliceOf } from './changes.js';
+import { type Group, RangeIndex } from './range-index.js';
+import { type Watcher, WatchStream, weightOf } from './stream.js';
+
+/** A shared scan that examines more ranges than this leaves the changes to the watchers. */
+const maxIndexWork = 500_000;
+/** The id of a response that speaks for no watcher, or for all. */
+const noWatcher = -1;
+
+export class Watches {
+  readonly #cluster: Cluster;
+  readonly #auth: Auth;
+  readonly #index = new RangeIndex<Watcher>();
+  readonly #watchers = new Set<Watcher>();
+  /** The streams that may have work, in the order of their turns. */
+  readonly #ready = new Set<WatchStream>();
+  /** The position of the shared scan. */
+  #revision = 0;
+  #histories = '';
+  #weight = 0;
+  #isScheduled = false;
+
+  constructor(cluster: Cluster, auth: Auth) {
+    this.#cluster = cluster;
+    this.#auth = auth;
+  }
+
+  get count(): number {
+    return this.#watchers.size;
+  }
+
+  /** Opens a stream. Returns what handles its requests, in their order. */
+  open(call: Call): (requests: readonly WatchRequest[]) => Promise<void> {
+    const { reading } = this.#cluster.node.executor;
+    const stream = new WatchStream(this.#cluster, call, this.#wake);
+    call.closers.add(() => {
+      for (const watcher of stream.watchers.values()) this.#remove(watcher);
+    });
+    return (requests) => {
+      const handle = (_: unknown, slice: Slice): void => {
+        for (const request of requests) if (!call.isEnded) this.#handle(stream, request);
+        slice.spend(500 * requests.length);
+      };
+      // A new watcher begins after all writes that were acknowledged, and knows the newest permissions.
+      return requests.some((one) => one.create_request) ? reading.behindBarrier(handle, false) : reading.again(handle);
+    };
+  }
+
+  #handle(stream: WatchStream, { create_request, cancel_request, progress_request }: WatchRequest): void {
+    const canceled = cancel_request && stream.watchers.get(idText(cancel_request.watch_id));
+    if (canceled) this.#cancel(canceled, {});
+    if (progress_request) stream.wantsProgress = true;
+    const reason = create_request && this.#create(stream, create_request);
+    const refusal = { watch_id: noWatcher, created: true, canceled: true, cancel_reason: reason };
+    if (reason) stream.notify(this.#cluster.revision, refusal);
+    this.#wake(stream);
+  }
+
+  /** Returns why it has refused. */
+  #create(stream: WatchStream, request: WatchCreateRequest): string | undefined {
+    const cluster = this.#cluster;
+    const view = cluster.view();
+    const range = rangeOf(textOf(request.key) || '\0', textOf(request.range_end));
+    let permissions: unknown;
+    try {
+      const client = this.#auth.clientOf(stream.call.wire, stream.hasLoggedIn);
+      stream.hasLoggedIn = true;
+      checkRead(cluster, client, range);
+      permissions = cluster.node.replica.users.permissionsOf(client.identity);
+    } catch (error) {
+      if (error instanceof Failure) return reasonOf(error);
+      throw error;
+    }
+    const histories = historiesOf(cluster, range);
+    const isChosen = idText(request.watch_id) !== '';
+    if (range[0] >= range[1]) return 'mvcc: watcher range is empty';
+    if (isChosen && stream.watchers.has(idText(request.watch_id)))
+      return 'mvcc: duplicate watch ID provided on the WatchStream';
+    if (histories === '') return statusOf(undeclared(shownKey(range[0]))).text;
+    if (this.#weight + weightOf(range) > maxWatchers) return reasonOf(tooManyRequests);
+    const start = numberOf(request.start_revision);
+    const watcher: Watcher = {
+      id: isChosen ? request.watch_id : freeId(stream),
+      stream,
+      range,
+      histories,
+      permissions,
+      filters: [0, 1].filter((type) => request.filters.includes(type)),
+      wantsPrevious: request.prev_kv,
+      takesFragments: request.fragment,
+      notice: request.progress_notify ? 'idle' : undefined,
+      position: start === 0 ? view.revision : start - 1,
+    };
+    this.#add(watcher);
+    stream.notify(view.revision, { watch_id: watcher.id, created: true });
+    if (watcher.position + 1 < view.compaction) this.#compact(watcher, view);
+    else if (watcher.position < view.revision) stream.behind.add(watcher);
+    return undefined;
+  }
+
+  #add(watcher: Watcher): void {
+    if (this.#watchers.size === 0) {
+      this.#revision = this.#cluster.revision;
+      this.#histories = historiesOf(this.#cluster, allKeys);
+    }
+    this.#watchers.add(watcher);
+    this.#index.add(watcher);
+    this.#weight += weightOf(watcher.range);
+    watcher.stream.watchers.set(idText(watcher.id), watcher);
+  }
+
+  #remove(watcher: Watcher): void {
+    this.#watchers.delete(watcher);
+    this.#index.delete(watcher);
+    this.#weight -= weightOf(watcher.range);
+    watcher.stream.watchers.delete(idText(watcher.id));
+    watcher.stream.behind.delete(watcher);
+  }
+
+  #cancel(watcher: Watcher, fields: object, revision = this.#cluster.revision): void {
+    this.#remove(watcher);
+    watcher.stream.notify(revision, { watch_id: watcher.id, canceled: true, ...fields });
+  }
+
+  /** Ends a watcher with the first revision from which it could begin again. */
+  #compact(watcher: Watcher, view: Past, lostRevision = 0): void {
+    const first = Math.max(view.compaction, view.floorOf(watcher.range) + 1, lostRevision + 1);
+    this.#cancel(watcher, { compact_revision: first }, 0);
+  }
+
+  /** Marks the watchers that have had no event since the last call, so that they get a notice of their progress. */
+  notifyProgress(): void {
+    for (const watcher of this.#watchers) {
+      if (watcher.notice === undefined) continue;
+      watcher.notice = watcher.notice === 'sent' ? 'idle' : 'due';
+      if (watcher.notice === 'due') this.#fallBehind(watcher);
+    }
+  }
+
+  #fallBehind(watcher: Watcher, position = this.#revision): void {
+    const { stream } = watcher;
+    if (stream.behind.has(watcher)) return;
+    watcher.position = Math.max(watcher.position, position);
+    stream.behind.add(watcher);
+    this.#wake(stream);
+  }
+
+  readonly #wake = (stream: WatchStream): void => {
+    if (stream.behind.size === 0 && !stream.wantsProgress) return;
+    this.#ready.add(stream);
+    this.schedule();
+  };
+
+  /** To be called when the store has changed. */
+  schedule(): void {
+    if (this.#isScheduled || this.#watchers.size + this.#ready.size === 0) return;
+    this.#isScheduled = true;
+    const { executor, replica } = this.#cluster.node;
+    // A Failure says that the node is stopping. After any other error, positions may be wrong.
+    executor.reading.again(this.#proceed).catch((error) => error instanceof Failure || replica.fail(error));
+  }
+
+  readonly #proceed = (_: unknown, slice: Slice): void => {
+    this.#isScheduled = false;
+    const view = this.#cluster.view();
+    forgetCost();
+    if (this.#watchers.size === 0) this.#revision = view.revision;
+    if (this.#revision < view.revision) this.#scanShared(view, slice);
+    const slices = new Map<string, ChangeSlice>();
+    // Each call gives one watcher a turn, however much the shared scan has taken.
+    for (const stream of this.#ready) {
+      this.#ready.delete(stream);
+      this.#serve(stream, view, slice, slices);
+      if (slice.isOver) break;
+    }
+    if (this.#ready.size > 0 || this.#revision < view.revision) this.schedule();
+  };
+
+  #scanShared(view: Past, slice: Slice): void {
+    const after = this.#revision;
+    const histories = historiesOf(this.#cluster, allKeys);
+    const isWhole = histories === this.#histories && view.floorOf(allKeys) <= after;
+    const { changes, end } = isWhole ? sliceOf(view, allKeys, after, view.revision) : { changes: [], end: after };
+    const groups = end > after ? this.#groupsOf(changes) : undefined;
+    this.#histories = histories;
+    this.#revision = groups ? end : view.revision;
+    if (!groups) for (const watcher of this.#watchers) this.#fallBehind(watcher, after);
+    for (const [{ members }, own] of groups ?? [])
+      for (const watcher of members) {
+        if (watcher.stream.behind.has(watcher) || watcher.position >= end) continue;
+        watcher.position = Math.max(watcher.position, after);
+        if (!slice.isOver) this.#deliver(watcher, view, { changes: own, end }, slice);
+        if (watcher.position < end && this.#watchers.has(watcher)) this.#fallBehind(watcher, after);
+      }
+  }
+
+  /** Undefined if that takes too long. */
+  #groupsOf(changes: readonly Change[]): Map<Group<Watcher>, Change[]> | undefined {
+    const groups = new Map<Group<Watcher>, Change[]>();
+    this.#index.work = 0;
+    for (const change of changes) {
+      for (const group of this.#index.groupsOf(change.key))
+        if (!groups.get(group)?.push(change)) groups.set(group, [change]);
+      if (this.#index.work > maxIndexWork) return undefined;
+    }
+    return groups;
+  }
+
+  /** Gives the first watcher that is behind its turn. Watchers with the same range and position share `slices`. */
+  #serve(stream: WatchStream, view: Past, slice: Slice, slices: Map<string, ChangeSlice>): void {
+    const [watcher] = stream.behind;
+    if (stream.isBusy || !stream.mayTake(0)) return;
+    if (watcher) {
+      if (this.#catchUp(watcher, view, slice, slices)) this.#wake(stream);
+    } else if (stream.wantsProgress) {
+      const watchers = [...stream.watchers.values()];
+      stream.wantsProgress = false;
+      slice.spend(watchers.length);
+      if (watchers.length > 0 && watchers.every(({ position }) => position <= view.revision))
+        stream.notify(this.#revision, { watch_id: noWatcher });
+    }
+  }
+
+  /** Returns false if the stream has to wait. */
+  #catchUp(watcher: Watcher, view: Past, slice: Slice, slices: Map<string, ChangeSlice>): boolean {
+    const { stream, range, position } = watcher;
+    slice.count(takeDeferredCost());
+    const isRedeclared = historiesOf(this.#cluster, range) !== watcher.histories;
+    if (isRedeclared || view.floorOf(range) > position) {
+      this.#compact(watcher, view, isRedeclared ? view.revision : 0);
+      return true;
+    }
+    if (position < this.#revision) {
+      const name = `${position} ${range[0].length} ${range.join('')}`;
+      if (!slices.has(name)) slices.set(name, sliceOf(view, range, position, this.#revision));
+      const outcome = this.#deliver(watcher, view, slices.get(name)!, slice);
+      if (outcome === 'large') void this.#deliverLarge(watcher);
+      if (outcome !== 'done') return false;
+    }
+    if (!stream.behind.delete(watcher)) return true;
+    if (watcher.position < this.#revision) stream.behind.add(watcher);
+    else if (watcher.notice === 'due' && watcher.position <= view.revision) {
+      watcher.notice = 'idle';
+      stream.notify(watcher.position, { watch_id: watcher.id });
+    }
+    return true;
+  }
+
+  /** Returns false after it has ended a watcher whose user may not read its range any more. */
+  #isPermitted(watcher: Watcher): boolean {
+    const { call } = watcher.stream;
+    try {
+      const client = this.#auth.clientOf(call.wire, true);
+      const permissions = this.#cluster.node.replica.users.permissionsOf(client.identity);
+      if (permissions !== watcher.permissions) checkRead(this.#cluster, client, watcher.range);
+      watcher.permissions = permissions;
+      return true;
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      this.#cancel(watcher, { cancel_reason: reasonOf(error) });
+      if (error !== permissionDenied) call.end(error);
+      return false;
+    }
+  }
+
+  /** Sends the events of as many revisions as make a response of ordinary size, and moves the position past them. */
+  #deliver(watcher: Watcher, view: Past, { changes, end }: ChangeSlice, slice: Slice): 'done' | 'waits' | 'large' {
+    const { stream } = watcher;
+    if (!this.#isPermitted(watcher)) return 'done';
+    if (!stream.mayTake(0)) return 'waits';
+    const events: Uint8Array[] = [];
+    let position = end;
+    let whole = { revision: 0, count: 0 };
+    let bytes = 0;
+    for (const change of changes) {
+      if (change.revision <= watcher.position) continue;
+      const isNext = change.revision !== whole.revision;
+      if (isNext) whole = { revision: change.revision, count: events.length };
+      if (bytes >= (isNext ? budgetedBytes : mediumBytes)) {
+        position = change.revision - 1;
+        events.length = whole.count;
+        break;
+      }
+      const event = change.eventFor(view, watcher);
+      if (event) events.push(event);
+      bytes += event?.length ?? 0;
+    }
+    slice.count(takeDeferredCost() + changes.length + (bytes >> 4));
+    if (position <= watcher.position) return 'large';
+    if (!stream.mayTake(lengthOf(events))) return 'waits';
+    watcher.position = position;
+    if (events.length > 0) this.#send(watcher, events);
+    return 'done';
+  }
+
+  #send(...args: Parameters<WatchStream['sendEvents']>): void {
+    const [watcher] = args;
+    watcher.notice &&= 'sent';
+    watcher.stream.sendEvents(...args);
+  }
+
+  /** A revision that cannot be sent counts as compacted, so that its client lists the keys again. */
+  async #deliverLarge(watcher: Watcher): Promise<void> {
+    const { stream, histories } = watcher;
+    const { node } = this.#cluster;
+    const revision = watcher.position + 1;
+    stream.isBusy = true;
+    try {
+      const begin = () => scanRevision(this.#cluster, watcher, revision, histories);
+      const { pieces, lease } = await gatherLong(node, stream.call, begin);
+      const events = pieces.filter(({ length }) => length > 0);
+      watcher.position = revision;
+      if (events.length > 0 && this.#watchers.has(watcher)) this.#send(watcher, events, lease);
+      else stream.call.release(lease!);
+    } catch (error) {
+      const failure = node.executor.internalErrors.toReply(error);
+      if (!failure.text.startsWith('ETCD')) stream.call.end(failure);
+      else if (this.#watchers.has(watcher)) this.#cancel(watcher, { compact_revision: revision + 1 }, 0);
+    }
+    stream.isBusy = false;
+    this.#wake(stream);
+  }
+}
+
+function freeId(stream: WatchStream): Int64 {
+  for (;;) {
+    const id = { low: (stream.nextId % 2 ** 32) | 0, high: Math.floor(stream.nextId++ / 2 ** 32) };
+    if (!stream.watchers.has(idText(id))) return id;
+  }
+}
