@@ -38,6 +38,15 @@ it('in raw reply mode, escapes only the bytes that would break the line format',
   expect(lineReply([['\xff\x00\t"\\\r\n']], true)).toBe('[["\xff\x00\t\\"\\\\\\r\\n"]]');
 });
 
+it('in raw reply mode, every byte has the same form alone, in a list of strings and beside a number', () => {
+  for (let byte = 0; byte < 256; byte++) {
+    const char = String.fromCharCode(byte);
+    const quoted = `"${{ '"': '\\"', '\\': '\\\\', '\n': '\\n', '\r': '\\r' }[char] ?? char}t"`;
+    const lines = [`${char}t`, [`${char}t`], [`${char}t`, 1]].map((reply) => lineReply(reply, true));
+    expect(lines).toEqual([quoted, `[${quoted}]`, `[${quoted},1]`]);
+  }
+});
+
 it.each([
   ["ERR wrong number of arguments for 'mset' command", 'syntax'],
   ['ERR value is not an integer or out of range', 'not-an-integer'],
