@@ -35,6 +35,8 @@ export interface SupervisorOptions {
   readonly dataDir: string;
   /** The port on which node 1 serves commands over HTTP. */
   readonly restPort?: number | undefined;
+  /** For each node, the port on which it serves etcd's API. */
+  readonly etcdPorts?: readonly number[] | undefined;
   /** More flags for every node. */
   readonly nodeFlags?: readonly string[];
   readonly logLevel: LogLevel;
@@ -129,7 +131,8 @@ export class Supervisor {
 
   /** Resolves when all nodes are ready; rejects with a CliError when a port is taken or a node cannot start. */
   async start(): Promise<void> {
-    await this.#checkPorts();
+    await checkPorts(this.#options.ports, '--ports');
+    await checkPorts(this.#options.etcdPorts ?? [], '--etcd-port');
     this.#warnOfMissingPorts();
     const allReady = new Promise<void>((resolve) => {
       this.#resolveStarted = resolve;
@@ -196,22 +199,14 @@ export class Supervisor {
     return this.#nodes.flatMap(({ id, process }) => (process ? [{ id, process }] : []));
   }
 
-  /** Reports all taken ports in one error. Otherwise each node would print an error of its own. */
-  async #checkPorts(): Promise<void> {
-    const isPortFree = await Promise.all(this.#options.ports.map(isFree));
-    const takenPorts = this.#options.ports.filter((_, i) => !isPortFree[i]);
-    if (takenPorts.length === 0) return;
-    const subject = takenPorts.length === 1 ? `port ${takenPorts[0]} is` : `ports ${takenPorts.join(', ')} are`;
-    throw new CliError(`${subject} in use on ${upHost}; stop what listens there, or choose others with --ports`);
-  }
-
   #spawn(node: SupervisedNode): void {
-    const { dataDir, nodeFlags = [], logLevel, program = ownProgram } = this.#options;
+    const { dataDir, nodeFlags = [], etcdPorts, logLevel, program = ownProgram } = this.#options;
     const { id, port } = node;
     const directory = nodeDirOf(dataDir, id);
     const identityFlags = ['--id', `${id}`, '--host', upHost, '--port', `${port}`, '--data-dir', directory];
     const memoryFlags = ['--memory-shares', `${this.#nodes.length}`];
-    const otherFlags = [...this.#clusterFlags(id), ...memoryFlags, ...nodeFlags, '--log-level', logLevel];
+    const etcdFlags = etcdPorts ? ['--etcd-port', `${etcdPorts[id - 1]}`] : [];
+    const otherFlags = [...this.#clusterFlags(id), ...memoryFlags, ...etcdFlags, ...nodeFlags, '--log-level', logLevel];
     const restPort = id === 1 ? this.#options.restPort?.toString() : undefined;
     const child = spawn(process.execPath, [...process.execArgv, program, ...identityFlags, ...otherFlags], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
@@ -332,11 +327,20 @@ export class Supervisor {
   }
 }
 
-function isFree(port: number): Promise<boolean> {
+/** Reports all taken ports in one error. Otherwise each node would print an error of its own. */
+async function checkPorts(ports: readonly number[], flag: string): Promise<void> {
+  const isPortFree = await Promise.all(ports.map((port) => isFree(port, flag)));
+  const takenPorts = ports.filter((_, i) => !isPortFree[i]);
+  if (takenPorts.length === 0) return;
+  const subject = takenPorts.length === 1 ? `port ${takenPorts[0]} is` : `ports ${takenPorts.join(', ')} are`;
+  throw new CliError(`${subject} in use on ${upHost}; stop what listens there, or choose others with ${flag}`);
+}
+
+function isFree(port: number, flag: string): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const server = createServer();
     server.once('error', ({ code, message }: NodeJS.ErrnoException) => {
-      const remedy = code === 'EADDRNOTAVAIL' ? `give the loopback interface ${upHost}` : 'choose others with --ports';
+      const remedy = code === 'EADDRNOTAVAIL' ? `give the loopback interface ${upHost}` : `choose others with ${flag}`;
       if (code === 'EADDRINUSE') resolve(false);
       else reject(new CliError(`cannot open port ${port} (${message}); ${remedy}`));
     });

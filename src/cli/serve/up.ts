@@ -10,7 +10,7 @@ import { historyPath } from '../shell/history.js';
 import { Terminal } from '../shell/terminal.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
 
-interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags' | 'restPort'> {
+interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags' | 'restPort' | 'etcdPorts'> {
   /** Defaults to `warn`. On a terminal, the default shows only errors, unavailability and the user's mistakes. */
   readonly logLevel: LogLevel | undefined;
   /** The web page's port (0 for any free port), or undefined for no page. */
@@ -56,6 +56,10 @@ export async function runUp(options: UpOptions): Promise<number> {
     const isStarted = await Promise.race([supervisor.start().then(() => true), stopRequested]);
     const client = { ...options, addresses: supervisor.addresses.map(parseAddress) };
     if (isStarted && options.restPort) announce(`commands over HTTP on 127.0.0.1:${options.restPort}`);
+    if (isStarted && options.etcdPorts) {
+      const { prepareEtcd } = await import('./etcd.js');
+      await Promise.race([prepareEtcd(client.addresses, options.etcdPorts), stopRequested]);
+    }
     if (isStarted) page = await ui?.servePage(client, options.uiPort!, supervisor);
     if (interactive) {
       terminal = makeTerminal(options, supervisor.addresses);

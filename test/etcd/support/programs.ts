@@ -1,0 +1,55 @@
+/** Installs, builds and runs the programs of other projects, and loads etcd's clients for Node.js. */
+import { execFileSync } from 'node:child_process';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { onTestFinished } from 'vitest';
+import { Process } from '../../deploy/programs.js';
+import { hangMs, until } from '../../support/cluster.js';
+import { root } from '../../support/sources.js';
+
+const outputOf = (command: string, ...args: string[]): string =>
+  execFileSync(command, args, { cwd: root, encoding: 'utf8', stdio: 'pipe', maxBuffer: 2 ** 26 }).trim();
+
+/** Installs a part if it is missing. Returns the directory of its programs. */
+export const installed = (part: 'etcd' | 'patroni' | 'traefik' | 'kubernetes'): string =>
+  join(outputOf(join(root, 'test/etcd/install'), part), 'usr/bin');
+
+/** Compiles a program of one file with etcd's Go client. Returns the path of the result, which is in `directory`. */
+export function compileGo(source: string, directory: string): string {
+  const program = join(directory, 'program');
+  outputOf(join(root, 'test/etcd/build-go'), source, program);
+  return program;
+}
+
+export const packagesDirectory = join(root, 'test/bench/etcd');
+
+/** Loads `etcd3` or one of its dependencies. `T` declares the part that the caller uses. */
+export function loadPackage<T>(name: string): T {
+  outputOf(process.execPath, 'scripts/packages.mjs', packagesDirectory);
+  return createRequire(join(packagesDirectory, 'package.json'))(name) as T;
+}
+
+export const flagsOf = (flags: Readonly<Record<string, string | number>>): string[] =>
+  Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+
+/** Starts a process that runs until the test ends. */
+export function background(command: readonly string[], cwd: string, env: NodeJS.ProcessEnv = {}): Process {
+  const started = new Process(command, { cwd, env });
+  onTestFinished(() => started.kill());
+  return started;
+}
+
+/** Waits for a condition that needs a process. Fails at once if that has ended, and adds its output to any failure. */
+export async function whileRunning<T>(
+  running: Process,
+  what: string,
+  attempt: () => Promise<T | undefined | false> | T | undefined | false,
+): Promise<T> {
+  try {
+    const result = await until<T | 'ended'>(what, hangMs, () => (running.code === undefined ? attempt() : 'ended'));
+    if (running.code !== undefined) throw new Error(`exit code ${running.code} before: ${what}`);
+    return result as T;
+  } catch (error) {
+    throw new Error(`${(error as Error).message}\n${running.log.slice(-4_000)}`);
+  }
+}
