@@ -23,6 +23,8 @@ port: 8080
 httpPort: 9091
 # Commands over HTTPS, such as 8079 (docs/guides/http.md). Closed by default.
 restPort: null
+# etcd's API with TLS, such as 2379 (docs/guides/etcd.md). Closed by default.
+etcdPort: null
 
 # Prefixes whose keys may be evicted, such as pages/, or '*' for all keys. They count when the cluster is founded.
 caches: []

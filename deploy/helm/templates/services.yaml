@@ -15,6 +15,10 @@ spec:
       port: {{ .Values.port }}
     - name: http
       port: {{ .Values.httpPort }}
+    {{- with .Values.etcdPort }}
+    - name: etcd
+      port: {{ . }}
+    {{- end }}
 ---
 # Leads clients to any node that is ready.
 apiVersion: v1
@@ -29,5 +33,9 @@ spec:
       port: {{ .Values.port }}
     {{- with .Values.restPort }}
     - name: rest
+      port: {{ . }}
+    {{- end }}
+    {{- with .Values.etcdPort }}
+    - name: etcd
       port: {{ . }}
     {{- end }}
