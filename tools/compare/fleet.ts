@@ -84,9 +84,11 @@ export class Fleet {
     return { ...service, remote: service.targets.map((target, i) => ({ ...target, port: ports[i]! })) };
   }
 
-  /** Starts servers with further flags. They run until the next `stopAllExcept`. */
-  async withFlags(name: ServiceName, flags: readonly string[]): Promise<Service> {
-    const start: Site['start'] = (command, args, ...rest) => Program.start(command, [...args, ...flags], ...rest);
+  /** Starts servers with further flags, which may depend on their index. They run until the next `stopAllExcept`. */
+  async withFlags(name: ServiceName, flags: readonly string[] | ((member: number) => string[])): Promise<Service> {
+    let started = 0;
+    const start: Site['start'] = (command, args, ...rest) =>
+      Program.start(command, [...args, ...(typeof flags === 'function' ? flags(started++) : flags)], ...rest);
     const service = await this.#start(name, { ...this.#site, start });
     this.#extraServices.push(service);
     return service;
