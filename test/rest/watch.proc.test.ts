@@ -1,10 +1,10 @@
 /** `GET /watch/PREFIX` on one node. watch-browser.long.test.ts has failovers. */
 import { once } from 'node:events';
-import type { IncomingMessage } from 'node:http';
+import { type IncomingMessage, ServerResponse } from 'node:http';
 import { connect as dial } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/client.js';
-import { Pacer } from '../../src/rest/pacer.js';
+import { Pacer, watchBudgetBytes } from '../../src/rest/pacer.js';
 import { hangMs, until } from '../support/cluster.js';
 import { smallNode } from './small-node.js';
 import { call, failure, newSecret, open } from './support.js';
@@ -220,6 +220,30 @@ it('holds one page in the memory ledger for each stalled reader, serves others, 
   expect(Math.max(...mock.calls.map(([, bytes]) => bytes))).toBeLessThan(1_500_000);
   await until('they are closed', hangMs, () => pools.replies.bytes === 0);
   await Promise.all(sockets.map((socket) => once(socket.resume(), 'close')));
+});
+
+it('readers with long replies share one budget for each iteration, and a short event overtakes them', async () => {
+  const { url, db } = await started();
+  const streams = await Promise.all(Array.from({ length: 51 }, (_, n) => watch(`${url}/watch/${n > 0 ? 'p' : 'q'}/`)));
+  await Promise.all(streams.map((stream) => stream.reaches(isReady)));
+  /** The keys of the events that each iteration has written. */
+  const iterations: string[][] = [[]];
+  const timer = {
+    current: setImmediate(function next() {
+      iterations.push([]);
+      timer.current = setImmediate(next);
+    }),
+  };
+  onTestFinished(() => clearImmediate(timer.current));
+  const { write } = ServerResponse.prototype;
+  vi.spyOn(ServerResponse.prototype, 'write').mockImplementation(function (this: ServerResponse, ...args) {
+    iterations.at(-1)!.push(...(/"key":"(.)/.exec(args[0])?.slice(1) ?? []));
+    return write.apply(this, args);
+  });
+  await db.atomic().set('p/long', 'x'.repeat(watchBudgetBytes)).set('q/short', 'x').commit();
+  await Promise.all(streams.map((stream) => stream.reaches(({ key }) => key !== undefined)));
+  expect(Math.max(...iterations.map((keys) => keys.filter((key) => key === 'p').length))).toBeLessThanOrEqual(2);
+  expect(iterations.flat().indexOf('q')).toBeLessThan(25);
 });
 
 it('answers HEAD at once, and refuses a query and other methods', async () => {
