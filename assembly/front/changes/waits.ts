@@ -31,7 +31,7 @@ export function pollsInit(): void {
   polls.nextDeadline = Infinity;
 }
 
-/** CHANGES [NOVALUES] AFTER revision [SKIP n] [WAIT ms] prefix [prefix ...]. */
+/** CHANGES [NOVALUES] AFTER revision [SKIP n] [WAIT ms] [prefix ...]. */
 export function changesCommand(c: Connection): u32 {
   const hasValues = !isOption(argAt(1), ascii('NOVALUES'));
   let first: u32 = hasValues ? 3 : 4;
@@ -46,12 +46,13 @@ export function changesCommand(c: Connection): u32 {
     skip = <u32>numberIn(argAt(first + 1));
     first += 2;
   }
-  if (hasOption(first, ascii('WAIT'))) {
+  const hasWait = hasOption(first, ascii('WAIT'));
+  if (hasWait) {
     if (!isUpTo(argAt(first + 1), MAX_WAIT)) return errorArg(c, Msg.CHANGES_OPTION, argAt(first + 1));
     waitMs = <f64>numberIn(argAt(first + 1));
     first += 2;
   }
-  if (first == argCount()) return errorArg(c, Msg.CHANGES_OPTION, argAt(first - 1));
+  if (first == argCount() && !(hasWait && !!watcherOf(c))) return errorArg(c, Msg.CHANGES_OPTION, argAt(first - 1));
   if (argCount() - first > MAX_PREFIXES) return replyWith(c, Msg.TOO_MANY_PREFIXES);
   for (let i = first; i < argCount(); i++) if (tooLong(argAt(i), front.maxKey)) return keyError(c, argAt(i));
   return beginPoll(c, first, isNow ? NOW : <u64>numberIn(after), skip, waitMs, hasValues);
@@ -65,17 +66,18 @@ function isUpTo(w: Arg, maximum: i64): bool {
   return isNumber(w) && numberIn(w) >= 0 && numberIn(w) <= maximum;
 }
 
-/** Starts a poll for the prefixes in the arguments from `first` on. */
+/** Starts a poll for the prefixes in the arguments from `first` on. If there are none, the last ones stay. */
 function beginPoll(c: Connection, first: u32, after: u64, skip: u32, waitMs: f64, hasValues: bool): u32 {
   const cause = barrierCause(c);
   if (cause != Cause.NONE) return cause;
-  const w = watcherFor(c, first);
+  const hasPrefixes = first < argCount();
+  const w = hasPrefixes ? watcherFor(c, first) : watcherOf(c);
   if (!w) return replyWith(c, Err.REQUESTS_FULL);
   w.after = after;
   w.skip = skip;
   w.hasValues = hasValues;
   w.deadline = waitMs == 0 ? 0 : front.now + waitMs;
-  w.isAuthorized = false;
+  if (hasPrefixes) w.isAuthorized = false;
   connJoined(c, Flag.READING | Flag.BARRIER);
   deferRead(requestOf(w));
   return Cause.NONE;

@@ -1,7 +1,7 @@
 /**
  * Watchers: the front's state for a connection that has sent CHANGES. A watcher outlasts its poll, until the
- * connection ends or asks for other prefixes. So a client that polls again only has its prefixes compared, not indexed
- * again.
+ * connection ends or asks for other prefixes. So a client that polls again may leave them out, and otherwise only has
+ * them compared, not indexed again.
  *
  * ```
  * block:  Watcher, its PrefixSet, a Word for each prefix after an unused one, two Prefix each, buckets, the bytes

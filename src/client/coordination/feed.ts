@@ -7,6 +7,8 @@
  * far behind is polled *apart*, by a command of its own in the same round, until it has caught up. So is each member of
  * a shared poll that failed: only then does the error tell whose prefix is denied, or whose history is gone.
  *
+ * A node keeps the prefixes of a connection's last poll, so a poll that repeats many of them leaves them out.
+ *
  * Invariants:
  * - A subscription has received exactly the changes of its prefixes up to its cursor, and only whole revisions.
  * - A subscription whose buffer is full is not polled. Meanwhile its changes stay in the nodes' change ring.
@@ -16,6 +18,7 @@ import { onAbort } from '../core/abort.js';
 import type { Channel, Core } from '../core/core.js';
 import { hasCode } from '../core/errors.js';
 import { perClient } from '../core/per-client.js';
+import type { Answer } from '../core/reply.js';
 import { type ChangePage, type ChangeRow, changePageOf } from '../core/reply-decoders.js';
 
 /** A subscription's buffer counts as full at this size. One reply or transaction may take it beyond that. */
@@ -25,6 +28,8 @@ const changeOverheadBytes = 256;
 const longWaitMs = 30_000;
 /** The poll's WAIT while a subscription is waiting for a target revision, which may change none of its keys. */
 const shortWaitMs = 10;
+/** So few prefixes are always sent. On a new connection, leaving them out costs a second request. */
+const maxRepeatedPrefixes = 8;
 
 export interface Change {
   /**
@@ -137,6 +142,9 @@ class Feed {
   readonly #subscriptions = new Set<Subscription>();
   /** Start revision of the last shared poll. A subscription with a lower cursor is polled separately. */
   #sharedCursor = 0;
+  #sharedIndex: SubscriptionIndex | undefined;
+  /** The last poll that was sent. Once it has succeeded, the node is known to have its prefixes. */
+  #lastPoll: { keptPrefixes?: readonly string[] } = {};
   #omitsValues: boolean;
   #isRunning = false;
   #isWaiting = false;
@@ -187,8 +195,9 @@ class Feed {
           : sharedSubscriptions.some(({ hasGoal }) => hasGoal)
             ? shortWaitMs
             : longWaitMs;
-      const polls = separateSubscriptions.map((subscription) => this.#poll([subscription], 0));
-      if (sharedSubscriptions.length > 0) polls.push(this.#poll(sharedSubscriptions, waitMs));
+      const polls = separateSubscriptions.map((subscription) => this.#poll(new SubscriptionIndex([subscription]), 0));
+      if (!this.#sharedIndex?.isOf(sharedSubscriptions)) this.#sharedIndex = new SubscriptionIndex(sharedSubscriptions);
+      if (sharedSubscriptions.length > 0) polls.push(this.#poll(this.#sharedIndex, waitMs));
       this.#isWaiting = waitMs === longWaitMs;
       await Promise.all(polls);
       this.#isWaiting = false;
@@ -196,10 +205,11 @@ class Feed {
       this.#mustSwitchNode = false;
     }
     this.#isRunning = false;
+    this.#sharedIndex = undefined;
   }
 
-  async #poll(group: readonly Subscription[], waitMs: number): Promise<void> {
-    const subscriptionIndex = new SubscriptionIndex(group);
+  async #poll(subscriptionIndex: SubscriptionIndex, waitMs: number): Promise<void> {
+    const { group } = subscriptionIndex;
     const omitsValues = this.#omitsValues;
     try {
       const { revision, changes } = await this.#fetchChanges(lowestCursor(group), subscriptionIndex.prefixes, waitMs);
@@ -229,7 +239,7 @@ class Feed {
     const { signal } = this.#pollController;
     const command = ['CHANGES', ...(this.#omitsValues ? ['NOVALUES'] : []), 'AFTER', `${after}`];
     const poll = async (...options: readonly string[]): Promise<ChangePage> =>
-      changePageOf(await this.#channel.poll([...command, ...options, ...prefixes], { signal }));
+      changePageOf(await this.#send([...command, ...options], prefixes, signal));
     // WAIT is always given, so that a prefix cannot be taken for an option.
     let reply = await poll('WAIT', `${waitMs}`);
     let rows = reply.changes;
@@ -240,6 +250,21 @@ class Feed {
     const { revision, skip } = reply;
     return { revision, changes: skip === undefined ? rows : rows.filter((row) => row[3] <= revision) };
   }
+
+  async #send(command: readonly string[], prefixes: readonly string[], signal: AbortSignal): Promise<Answer> {
+    const omitsPrefixes = this.#lastPoll.keptPrefixes === prefixes && prefixes.length > maxRepeatedPrefixes;
+    const poll: { keptPrefixes?: readonly string[] } = {};
+    this.#lastPoll = poll;
+    try {
+      const answer = await this.#channel.poll(omitsPrefixes ? command : [...command, ...prefixes], { signal });
+      poll.keptPrefixes = prefixes;
+      return answer;
+    } catch (error) {
+      if (!omitsPrefixes || !hasCode(error, 'syntax')) throw error;
+      // The connection is new. This poll does not wait, because the interrupt that it may need has been used up.
+      return this.#send([...command.slice(0, -1), '0'], prefixes, signal);
+    }
+  }
 }
 
 const lowestCursor = (group: readonly Subscription[]): number =>
@@ -247,21 +272,23 @@ const lowestCursor = (group: readonly Subscription[]): number =>
 
 /** Finds the subscriptions that match a change, with one lookup per distinct prefix length. */
 class SubscriptionIndex {
-  readonly #all: readonly Subscription[];
+  readonly group: readonly Subscription[];
+  readonly prefixes: readonly string[];
   readonly #byPrefix = new Map<string, Subscription[]>();
   readonly #lengths = new Set<number>();
 
   constructor(group: readonly Subscription[]) {
-    this.#all = group;
+    this.group = group;
     for (const subscription of group)
       for (const prefix of subscription.options.prefixes) {
         if (!this.#byPrefix.get(prefix)?.push(subscription)) this.#byPrefix.set(prefix, [subscription]);
         this.#lengths.add(prefix.length);
       }
+    this.prefixes = [...this.#byPrefix.keys()];
   }
 
-  get prefixes(): string[] {
-    return [...this.#byPrefix.keys()];
+  isOf(group: readonly Subscription[]): boolean {
+    return group.length === this.group.length && group.every((subscription, at) => subscription === this.group[at]);
   }
 
   deliver(row: ChangeRow): void {
@@ -269,7 +296,7 @@ class SubscriptionIndex {
     if (type === 'touch') return;
     const key = row[1].toString();
     const change = { type, key, value: row[2] ?? undefined, revision: row[3] };
-    if (type === 'flush') for (const subscription of this.#all) subscription.push(change);
+    if (type === 'flush') for (const subscription of this.group) subscription.push(change);
     else
       for (const length of this.#lengths)
         if (length <= key.length)

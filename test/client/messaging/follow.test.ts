@@ -37,6 +37,34 @@ it.each(['quorum', 'stale'] as const)('each reader gets every entry once through
     { options: { changeRingBytes: 8_192, read } },
   ));
 
+it('an entry costs few bytes with 1,000 readers, which all go on after a failover and beside a new one', () =>
+  inCluster(async (cluster) => {
+    const writer = tapped(cluster).db;
+    const { db, packets, wires } = tapped(cluster);
+    const readers = upTo(1_000).map((n) => collect(db.follow(`stream/${n}/`)));
+    const deliver = async (reader: number, n: number) => {
+      await writer.xadd(`stream/${reader}/`, { n: `${n}` });
+      await cluster.until(() => readers[reader]!.items.length > n);
+    };
+    await cluster.sleep(1_000);
+    for (const n of [0, 1]) {
+      await deliver(1, n);
+      await cluster.sleep(1_000);
+      packets.length = 0;
+      await deliver(7, n);
+      await cluster.sleep(100);
+      expect(packets.join('').length).toBeLessThan(200);
+      const node = cluster.nodes.find(({ host }) => host.name === wires.at(-1)!.address.host)!;
+      cluster.kill(node);
+      await deliver(999, n);
+      cluster.restart(node);
+    }
+    readers.push(collect(db.follow('stream/1000/')));
+    await cluster.sleep(100);
+    await deliver(1_000, 0);
+    expect(readers.flatMap(numbers)).toEqual([0, 1, 0, 1, 0, 1, 0]);
+  }));
+
 it('resumes after an id, reads only when its own key changes, and ends with its signal or its client', () =>
   onOneNode(async ({ db }, cluster) => {
     await add(db, 3);

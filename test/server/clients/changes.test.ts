@@ -149,6 +149,21 @@ describe('CHANGES', () => {
     expect(await poll(leader, '0 k').answered()).toMatch(/^ERR compacted /);
   });
 
+  it('checks the prefixes that a connection keeps against its new permissions, or its new user', async () => {
+    const { cluster, leader } = await started();
+    const [admin, client] = [cluster.client(leader, 'resp'), cluster.client(leader)];
+    for (const name of ['ann', 'bob']) await admin.ask(`ACL SETUSER ${name} on nopass ~${name}:* +@all -@admin`);
+    const again = () => client.ask('CHANGES AFTER NOW WAIT 0');
+    await client.ask('AUTH ann any');
+    await client.ask('CHANGES AFTER NOW ann:');
+    expect(await again()).toContain('"changes":[]');
+    await client.ask('AUTH bob any');
+    expect([await again(), await again()]).toEqual(Array(2).fill(expect.stringMatching(/^ERR denied/)));
+    await client.ask('CHANGES AFTER NOW bob:');
+    await admin.ask('ACL SETUSER bob resetkeys');
+    expect(await again()).toMatch(/^ERR denied/);
+  });
+
   it('is authorized again when permissions change during its wait', async () => {
     const { cluster, leader, follower, writer, now, poll } = await started();
     const admin = cluster.client(leader, 'resp');
