@@ -2,7 +2,7 @@
 
 import type { Difference, Rope } from '../base/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
-import { PAGE_KEY_BYTES, pageBytesOf, type ValueType } from '../store/collections.js';
+import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageBytesOf, ValueType } from '../store/collections.js';
 import { changeOverhead } from '../store/history.js';
 import type { Quarters } from '../store/reserve.js';
 import { residentSize } from '../store/resident.js';
@@ -20,6 +20,12 @@ export interface Item {
   readonly isLeased?: boolean;
   /** A rope with the same bytes as `value`, created on the first edit (collections/large-strings.ts). */
   rope?: Rope | undefined;
+}
+
+/** The id of an item's pages, or undefined if it has none. */
+export function idOf(item: Item | null): string | undefined {
+  if (!item || item.type === ValueType.string || item.value.startsWith(noPages)) return undefined;
+  return item.value.slice(0, ID_BYTES);
 }
 
 export interface Message {

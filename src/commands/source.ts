@@ -13,6 +13,7 @@ export interface Source {
   /** Returns a key's revision (0 if absent) without reading its value. */
   revisionOf?(key: string, timeMs: number): number;
   readonly stringLength?: Store['stringLength'];
+  readonly stringPart?: Store['stringPart'] | undefined;
   page(key: string): string | undefined;
   /** Lists sorted keys in [from, to); an empty `to` is unbounded. Returns fewer than `limit` only at the end. */
   keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip, glob?: Glob): readonly string[];

@@ -16,6 +16,7 @@ export type KernelExports = {
   countKeys(time: number): number;
   earliestDeadline(): number;
   findKeys(keyLen: number, start: number, maxKeys: number, time: number): number;
+  findPart(keyLen: number, time: number, offset: number, length: number): number;
   findValue(keyLen: number, kind: number, time: number, pinnedRevision: number, omitsValue: number): number;
   keyPosition(keyLen: number): number;
   logTime(): number;

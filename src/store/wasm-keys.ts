@@ -161,6 +161,11 @@ export class WasmKeys {
     return length >= 0 && this.u32[this.argsAt / 4 + 1] === ValueType.string ? length : undefined;
   }
 
+  /** See `Store.stringPart`. */
+  stringPart(key: string, timeMs: number, from: number, to: number): string {
+    return this.text(this.kernel.exports.findPart(this.putKey(key), timeMs, from, to - from) >>> 0, to - from);
+  }
+
   /** See `Store.revisionOf`. */
   revisionOf(key: string, timeMs: number): number {
     if (key.length > MAX_STORED_KEY_BYTES || this.kernel.exports.findValue(this.putKey(key), 0, timeMs, 0, 1) < 0)

@@ -21,7 +21,7 @@ export class Hits {
   readonly usage = new Usage();
   readonly #replica: ReplicaApi;
   readonly #caches: Caches;
-  readonly #recordingSource: Required<Source>;
+  readonly #recordingSource: Source;
   readonly #pendingHashes = new Set<number>();
   readonly #lookups = new Map<string, { hits: number; misses: number }>();
   #reportedAt = Number.NEGATIVE_INFINITY;
@@ -43,6 +43,7 @@ export class Hits {
         if (length !== undefined && caches.cacheOf(key)) this.#recordHit(hashOfText(key));
         return length;
       },
+      stringPart: store.stringPart?.bind(store),
       page: (key) => store.page(key),
       keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
       keysBefore: (...args) => store.keysBefore(...args),

@@ -60,6 +60,8 @@ export class RoundsOnStore {
     let reads = 0;
     const source: Source = {
       read: (key, timeMs) => store.read(key, timeMs),
+      stringLength: (key, timeMs) => store.stringLength(key, timeMs),
+      stringPart: store.stringPart?.bind(store),
       keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
       count: (timeMs) => store.count(timeMs),
       page: (key) => {
