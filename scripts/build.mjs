@@ -9,7 +9,7 @@
  */
 
 import { spawn } from 'node:child_process';
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { generateNumbers } from './numbers.mjs';
@@ -19,6 +19,7 @@ import {
   clearStamp,
   copiedFiles,
   distBuilds,
+  exportedModules,
   filesUnder,
   hashInputs,
   isBuilt,
@@ -81,6 +82,10 @@ function rewrite(path, edit) {
 async function compileProgram() {
   // An outdated bundle must never start. Its chunks stay until it is rebuilt, for running processes.
   for (const path of bundleEntryFiles) rmSync(join(root, path), { force: true });
+  // Until then, and in a clone that has no bundler, the package's exports lead to the modules.
+  mkdirSync(join(root, 'dist/bundle/exports'), { recursive: true });
+  for (const [name, module] of Object.entries(exportedModules))
+    writeFileSync(join(root, `dist/bundle/exports/${name}.js`), `export * from '../../${module}.js';\n`);
   await tsc('.');
   for (const name of modulesOf(root))
     rewrite(`dist/${name}.js`, (code, dist) =>
