@@ -31,9 +31,9 @@
  *
  * ## Parts
  *
- * world.ts has the events, hosts and clocks; network.ts and socket.ts the network; disk.ts the disks; cluster.ts the
- * nodes; client.ts the clients. The simulation that tests the product itself (`npm run sim`) and its checkers are in
- * tools/sim/.
+ * world.ts has the events, hosts and clocks; network.ts and socket.ts the network; ../env/sim-disk.ts the disks;
+ * cluster.ts the nodes; client.ts the clients. The simulation that tests the product itself
+ * (`npm run sim`) and its checkers are in tools/sim/.
  */
 /// <reference types="node" preserve="true" />
 
@@ -41,9 +41,9 @@ import { defaultNodeOptions, type NodeOptions } from '../config/options.js';
 import { packageFile } from '../env/package-files.js';
 import { SimCluster, type StoreKind } from './cluster.js';
 
+export type { CrashMode, SimDisk } from '../env/sim-disk.js';
 export { SimClient } from './client.js';
 export { SimCluster, type SimDbOptions, SimNode, type StoreKind } from './cluster.js';
-export type { CrashMode, SimDisk } from './disk.js';
 export { type Conditions, calm, type SimNetwork } from './network.js';
 export { SeededRandom } from './random.js';
 export type { SimHost, World } from './world.js';

@@ -7,13 +7,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Env, Listener } from '../env/env.js';
 import { realEnv } from '../env/real.js';
+import { memoryDisk, type SimDisk } from '../env/sim-disk.js';
 import { newClient } from '../executor/client.js';
 import { clientKey, databaseOf } from '../protocol/databases.js';
 import { LOCAL_USER } from '../protocol/local-admin.js';
 import type { RestServer } from '../rest/rest.js';
 import { defaultNodeOptions, type NodeRuntime, startRuntime } from '../server/main.js';
-import type { SimDisk } from '../sim/disk.js';
-import { inMemory, memoryDisk } from './in-memory.js';
+import { inMemory } from './in-memory.js';
 import type { Settings } from './messages.js';
 import { NodeProcess } from './process.js';
 

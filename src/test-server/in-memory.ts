@@ -1,14 +1,9 @@
-/** The disk and options for an in-memory node, used by test servers and `distributed --ephemeral`. */
+/** The options of an in-memory node, used by test servers and `distributed --ephemeral`. */
 
 import { MIB } from '../base/sizes.js';
 import type { NodeOptions } from '../config/options.js';
-import type { Env } from '../env/env.js';
 import { memoryOfProcess } from '../env/memory.js';
 import { fittingLimit } from '../replica/health/memory.js';
-import { SimDisk } from '../sim/disk.js';
-
-export const memoryDisk = (defer: Env['timers']['defer']): SimDisk =>
-  new SimDisk({ schedule: defer, random: Math.random });
 
 export function inMemory(options: Omit<NodeOptions, 'dataDir'>): NodeOptions {
   // Give the store a third of the memory, because the in-memory disk also holds a log and up to two snapshots.

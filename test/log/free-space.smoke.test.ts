@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../src/env/env.js';
+import { SimDisk } from '../../src/env/sim-disk.js';
 import type { Log } from '../../src/log/log.js';
 import type { LogOptions } from '../../src/log/types.js';
-import { SimDisk } from '../../src/sim/disk.js';
 import { seeded } from '../sim/seeded.js';
 import {
   contents,

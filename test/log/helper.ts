@@ -1,12 +1,12 @@
 /** A directory of the log on a simulated disk, and entries for it. */
 
 import { expect } from 'vitest';
+import { SimDisk, type SimDiskOptions } from '../../src/env/sim-disk.js';
 import type { Log } from '../../src/log/log.js';
 import { openLog } from '../../src/log/log.js';
 import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../src/log/record.js';
 import type { Done, LogOptions, NewSnapshot, SnapshotInfo } from '../../src/log/types.js';
 import type { Entry } from '../../src/raft/types.js';
-import { SimDisk, type SimDiskOptions } from '../../src/sim/disk.js';
 import { crc32c } from '../../src/store/crc32c.js';
 import { seeded } from '../sim/seeded.js';
 

@@ -1,11 +1,11 @@
 import { beforeAll, describe, expect, it } from 'vitest';
+import type { SimDisk } from '../../src/env/sim-disk.js';
 import { BOOTSTRAP_FILE } from '../../src/log/bootstrap-record.js';
 import { META_FILE } from '../../src/log/meta.js';
 import { batchBytes, readBatchHeader, writeBatchHeader } from '../../src/log/segments/batch.js';
 import { fillPattern, SECTOR } from '../../src/log/segments/sector.js';
 import { encodeSegmentHeader } from '../../src/log/segments/segment.js';
 import { LogError } from '../../src/log/types.js';
-import type { SimDisk } from '../../src/sim/disk.js';
 import { crc32c } from '../../src/store/crc32c.js';
 import { seeded } from '../sim/seeded.js';
 import {

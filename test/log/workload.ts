@@ -5,10 +5,10 @@
  * the model, has it.
  */
 import { expect } from 'vitest';
+import type { SimDisk } from '../../src/env/sim-disk.js';
 import type { Log } from '../../src/log/log.js';
 import { type BootstrapRecord, LogError, type LogOptions, type VoteState } from '../../src/log/types.js';
 import type { Entry } from '../../src/raft/types.js';
-import type { SimDisk } from '../../src/sim/disk.js';
 import { seeded } from '../sim/seeded.js';
 import {
   contents,

@@ -2,9 +2,9 @@
 
 import { expect } from 'vitest';
 import type { NodeOptions } from '../../src/config/options.js';
+import { SimDisk } from '../../src/env/sim-disk.js';
 import type { ClusterStatus } from '../../src/protocol/cluster.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { SimDisk } from '../../src/sim/disk.js';
 import { calm } from '../../src/sim/network.js';
 
 export const kinds = ['wasm', 'js', 'wasm', 'js', 'wasm'] as const;

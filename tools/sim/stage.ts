@@ -9,8 +9,8 @@
  * another disk may be damaged.
  */
 import type { NodeObserver } from '../../src/config/observer.js';
+import type { CrashMode } from '../../src/env/sim-disk.js';
 import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
-import type { CrashMode } from '../../src/sim/disk.js';
 import type { SeededRandom } from '../../src/sim/random.js';
 import type { World } from '../../src/sim/world.js';
 

@@ -2,8 +2,8 @@ import type { Address } from '../../../src/client/address.js';
 import type { Engine } from '../../../src/client/core/engine.js';
 import type { Wire } from '../../../src/client/core/platform.js';
 import { Db, type DbOptions, startEngine } from '../../../src/client/db/db.js';
+import { SimDisk } from '../../../src/env/sim-disk.js';
 import { clientPlatform } from '../../../src/sim/client-platform.js';
-import { SimDisk } from '../../../src/sim/disk.js';
 import { type SimCluster, type SimHost, type SimulateOptions, simulate } from '../../../src/sim/sim.js';
 
 /** Runs a program against a simulated cluster that has all commands. */

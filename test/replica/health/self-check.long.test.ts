@@ -5,11 +5,11 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { NodeObserver } from '../../../src/config/observer.js';
 import type { NodeOptions } from '../../../src/config/options.js';
+import { SimDisk } from '../../../src/env/sim-disk.js';
 import type { Raft } from '../../../src/raft/raft.js';
 import { SelfCheck } from '../../../src/replica/health/self-check.js';
 import { Rebuild } from '../../../src/replica/snapshots/rebuild.js';
 import { SimCluster, type SimNode, type StoreKind } from '../../../src/sim/cluster.js';
-import { SimDisk } from '../../../src/sim/disk.js';
 import type { Store } from '../../../src/store/store.js';
 import { set } from '../../store/payloads.js';
 import { fake } from '../../support/fake.js';

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { SimDisk } from '../../../src/env/sim-disk.js';
 import type { BootstrapRecord } from '../../../src/log/types.js';
 import { FirstStart } from '../../../src/replica/membership/bootstrap.js';
 import { Incarnations } from '../../../src/replica/membership/incarnations.js';
 import { Roster } from '../../../src/replica/membership/roster.js';
-import { SimDisk } from '../../../src/sim/disk.js';
 import { originKey } from '../../../src/store/store.js';
 import { refuseForNow } from '../../../src/transport/refusal.js';
 import type { Hello } from '../../../src/transport/types.js';

@@ -2,11 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeObserver } from '../../../src/config/observer.js';
 import type { NodeOptions } from '../../../src/config/options.js';
+import { SimDisk } from '../../../src/env/sim-disk.js';
 import { LostEntriesError } from '../../../src/raft/invariant.js';
 import { readNote } from '../../../src/replica/membership/notes.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { SimDisk } from '../../../src/sim/disk.js';
 import { idleObserver } from '../../support/observer.js';
 import { statusOf, wipe } from '../../support/sim-clusters.js';
 import { refuseNotes } from './full-disk.js';

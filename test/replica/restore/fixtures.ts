@@ -2,6 +2,7 @@
 import { expect } from 'vitest';
 import type { NodeObserver } from '../../../src/config/observer.js';
 import type { Env } from '../../../src/env/env.js';
+import type { SimDisk } from '../../../src/env/sim-disk.js';
 import { readWhole } from '../../../src/log/files.js';
 import { encodeBackup } from '../../../src/replica/backup/file.js';
 import { decodeBackup } from '../../../src/replica/backup/transfer.js';
@@ -9,7 +10,6 @@ import { versionIn } from '../../../src/replica/membership/versions.js';
 import { type RestoreOptions, restoreBackup } from '../../../src/replica/restore/from-backup.js';
 import { type RecoverOptions, recoverDataDir } from '../../../src/replica/restore/from-directory.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import type { SimDisk } from '../../../src/sim/disk.js';
 import type { Store } from '../../../src/store/store.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
 import { kinds, statusOf, wipe } from '../../support/sim-clusters.js';

@@ -1,8 +1,8 @@
 /** Faults of disks. A node may stop if it reports that its disk has failed, is full or is corrupt. */
 
 import { equalBytes } from '../../../src/base/bytes.js';
+import { type CrashMode, type DiskStep, SIM_SECTOR, type SimDisk } from '../../../src/env/sim-disk.js';
 import { SimNode } from '../../../src/sim/cluster.js';
-import { type CrashMode, type DiskStep, SIM_SECTOR, type SimDisk } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, nodeFault } from './fault.js';

@@ -4,9 +4,9 @@
  */
 
 import type { NodeObserver } from '../../../src/config/observer.js';
+import { SimDisk } from '../../../src/env/sim-disk.js';
 import { openLog } from '../../../src/log/log.js';
 import { SimNode } from '../../../src/sim/cluster.js';
-import { SimDisk } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import { crc32c } from '../../../src/store/crc32c.js';
 import type { Stage } from '../stage.js';

@@ -1,6 +1,7 @@
 /** Faults of processes, machines and clocks. */
+
+import type { CrashMode } from '../../../src/env/sim-disk.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
-import type { CrashMode } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, nodeFault } from './fault.js';

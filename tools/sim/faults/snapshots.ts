@@ -3,8 +3,9 @@
  * returns, it needs a snapshot, and a node crashes while that is sent, received or installed. The fault counts only if
  * that crash happens.
  */
+
+import type { CrashMode } from '../../../src/env/sim-disk.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
-import type { CrashMode } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, nodeFault, pollUntil } from './fault.js';

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../src/env/env.js';
-import { SimDisk } from '../../src/sim/disk.js';
-import { diskContract, written } from '../env/disk-contract.js';
-import { seeded } from './seeded.js';
+import { SimDisk } from '../../src/env/sim-disk.js';
+import { seeded } from '../sim/seeded.js';
+import { diskContract, written } from './disk-contract.js';
 
 const later = (callback: () => void): void => queueMicrotask(callback);
 const make = (seed = 1): SimDisk => {

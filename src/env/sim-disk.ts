@@ -35,8 +35,8 @@
  * There is only one write at a time in a file. The bytes of a write do not change before its callback. No callback runs
  * within `write`. The same calls with the same `random` and `schedule` give the same disk.
  */
-import { catchDiskError } from '../env/disk-errors.js';
-import { type DataDirLock, type Disk, DiskError, type DiskFile, type OpenOptions } from '../env/env.js';
+import { catchDiskError } from './disk-errors.js';
+import { type DataDirLock, type Disk, DiskError, type DiskFile, type OpenOptions } from './env.js';
 
 export const SIM_SECTOR = 512;
 
@@ -649,3 +649,7 @@ export class SimDisk implements Disk {
     else this.#schedule(complete);
   }
 }
+
+/** The disk of a node that keeps nothing. */
+export const memoryDisk = (defer: SimDiskOptions['schedule']): SimDisk =>
+  new SimDisk({ schedule: defer, random: Math.random });
