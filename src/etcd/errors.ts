@@ -43,17 +43,18 @@ export function reasonOf(error: Failure): string {
 }
 
 const remedies = [
-  [/Member|\/member\//, 'distributed cluster'],
-  [/\.Auth\/|\/auth\//, 'distributed user'],
-  [/snapshot/i, 'distributed backup save'],
-  [/MoveLeader|leadership/, 'distributed cluster transfer'],
-  [/hash/i, 'distributed status'],
+  [/Cluster\/Member|v3\/cluster\/member\//, 'distributed cluster'],
+  [/\.Auth\/|v3\/auth\//, 'distributed user'],
+  [/Maintenance\/Snapshot|v3\/maintenance\/snapshot/, 'distributed backup save'],
+  [/Maintenance\/MoveLeader|v3\/maintenance\/transfer/, 'distributed cluster transfer'],
+  [/Maintenance\/Hash|v3\/maintenance\/hash/, 'distributed status'],
 ] as const;
 
-export function unserved(path: string): Failure {
+/** `unknownCode` is for a path that has no command of ours in its place. */
+export function unserved(path: string, unknownCode: keyof typeof Code = 'unimplemented'): Failure {
   const command = remedies.find(([pattern]) => pattern.test(path))?.[1];
   const remedy = command ? `use: ${command}` : "this port has version 3 of etcd's API";
-  return refusal('unimplemented', `${path.slice(0, 100)} is not served; ${remedy}`);
+  return refusal(command ? 'unimplemented' : unknownCode, `${path.slice(0, 100)} is not served; ${remedy}`);
 }
 
 export const malformed = (code: keyof typeof Code, error: unknown): Failure =>

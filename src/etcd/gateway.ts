@@ -9,9 +9,10 @@ import type { Peer, Wire } from './call.js';
 import { malformed, type Status, statusOf, tooLarge, unserved } from './errors.js';
 import type { Services } from './etcd.js';
 import type { Input } from './input.js';
+import { fromJson, toJson } from './json.js';
 import { maxJsonReplyBytes, maxLoginBytes, maxMessageBytes, maxStreamedBytes } from './limits.js';
 import { etcdVersion } from './members.js';
-import { encode, type Pieces } from './messages.js';
+import type { Pieces } from './messages.js';
 import { type Method, methods } from './methods.js';
 
 const methodsByPath = new Map(
@@ -35,19 +36,7 @@ const httpStatuses: Readonly<Record<number, number>> = {
 /** A browser names the origin of every POST, and no page has the origin of this port. */
 const fromPage = refusal('permissionDenied', 'web pages may not use this port');
 
-const lineOf = (value: object, replacer?: (name: string, value: unknown) => unknown): Buffer =>
-  Buffer.from(`${JSON.stringify(value, replacer)}\n`);
-
-/** As etcd does, the gateway leaves out the fields that have their default value. Numbers are text. */
-const withoutDefaults = (name: string, value: unknown): unknown =>
-  value === '0' || value === '' || value === false || (name === 'type' && value === 'PUT') ? undefined : value;
-
-/** Protobuf's JSON also allows names in camel case. */
-function withFieldNames(_: string, value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  const snakeCase = (name: string): string => name.replace(/(?<=[a-z])[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [snakeCase(name), field]));
-}
+const lineOf = (value: object): Buffer => Buffer.from(`${JSON.stringify(value)}\n`);
 
 class JsonWire implements Wire {
   readonly peer: Peer;
@@ -67,8 +56,8 @@ class JsonWire implements Wire {
 
   frame(message: Pieces): Pieces {
     const { response: type, open } = this.#method!;
-    const result = type.toObject(type.decode(Buffer.concat(message)), { longs: String, enums: String, bytes: String });
-    return [lineOf(open ? { result } : result, withoutDefaults)];
+    const json = toJson(type, message);
+    return [Buffer.from(open ? `{"result":${json}}\n` : `${json}\n`)];
   }
 
   write(bytes: Uint8Array, done: () => void): void {
@@ -108,7 +97,7 @@ function readRequest(request: IncomingMessage, { request: type, open, isOpen }: 
     request.on('end', () => {
       if (!input.takesInput) return;
       try {
-        input.take(encode(type, type.fromObject(JSON.parse(body.toString('utf8', 0, filled) || '{}', withFieldNames))));
+        input.take(fromJson(type, body.toString('utf8', 0, filled) || '{}'));
       } catch (error) {
         input.call.end(malformed('invalidArgument', error));
       }
@@ -127,7 +116,7 @@ export function serveJson(services: Services, request: IncomingMessage, response
     if (request.headers.origin !== undefined) throw fromPage;
     services.parts.auth.checkEncryption(peer);
     if (path !== '/version' && path !== '/health' && (!method || request.method !== 'POST'))
-      throw unserved(`${request.method} ${path}`);
+      throw unserved(`${request.method} ${path}`, 'notFound');
   } catch (error) {
     return void wire.end(statusOf(error as Failure));
   }

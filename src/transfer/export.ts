@@ -12,12 +12,14 @@
  * - The position of an unfinished `import --follow`, which has shifted all dates (position.ts). The export has the real
  *   dates, and lacks the position key.
  * - The owner key of a lease. Locks and leases belong to running processes, so the export has neither: a copy would
- *   give a lock a second holder, or announce a service that has ended.
+ *   give a lock a second holder, or announce a service that has ended. The keys of etcd's leases have no TTL, so all
+ *   strings of database 0 are spooled if the backup may have such a lease.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { pad4 } from '../base/format.js';
 import { stringAt } from '../commands/collections/large-strings.js';
+import { attachedIn, attachmentKey } from '../commands/etcd/leases.js';
 import { expiredCount, pendingCount } from '../commands/fields/deadlines.js';
 import { openHash } from '../commands/fields/hash.js';
 import { Keyspace, type Source } from '../commands/keyspace.js';
@@ -26,6 +28,7 @@ import { Cursors } from '../commands/listing/cursors.js';
 import type { Dialect } from '../commands/rdb/format.js';
 import { limitReply } from '../commands/replies/limit.js';
 import { libraryStateIn } from '../commands/scripts/library-records.js';
+import { HISTORY_VERSION } from '../protocol/data-versions.js';
 import { DATABASE_COUNT, DATABASE_PREFIX_BYTES, databaseOf, hasDatabaseMark } from '../protocol/databases.js';
 import { isLockKey, lockSuffixLength, ownerKey } from '../protocol/lock-keys.js';
 import type { Backup, BackupHeader } from '../replica/backup/file.js';
@@ -45,6 +48,7 @@ import { interruptible, pluralize, print, withProgress } from './streams.js';
 const maxDateMs = 8.64e15;
 const printBatchBytes = 64 * 1024;
 const positionKey = Buffer.from(POSITION_KEY);
+const attachmentPrefix = Buffer.from(attachmentKey('', ''), 'latin1');
 
 /** The download from a node, or a stored backup. */
 export interface ExportSource extends Backup {
@@ -137,6 +141,8 @@ export class Exporter {
 
   #stringsIn(chunk: Buffer): string {
     const { heads, pages, spool } = this.#spooledRecords;
+    const { dataVersion, lacksEtcdLeases } = this.#backup.header;
+    const mayHaveLeases = dataVersion >= HISTORY_VERSION && !lacksEtcdLeases;
     const undecided: Buffer[] = [];
     let text = '';
     for (const record of recordsIn(chunk)) {
@@ -159,12 +165,14 @@ export class Exporter {
         this.#lockKeys.add(versionOf(key.toString('latin1'), record));
         continue;
       }
+      if (mayHaveLeases && key.subarray(0, attachmentPrefix.length).equals(attachmentPrefix))
+        this.#lockKeys.add(versionOf(attachedIn(key.toString('latin1')), record));
       const keyInfo = this.#matchFilter(key, deadline);
       const isAmbiguous = this.#hasDatabases === undefined && hasDatabaseMark(startOf(key));
       if (!keyInfo && !isAmbiguous) continue;
       if (type !== ValueType.string)
         heads.set(key.toString('latin1'), { type, deadline, position: spool.add(value, keyLength) });
-      else if (isAmbiguous || deadline !== 0)
+      else if (isAmbiguous || deadline !== 0 || (mayHaveLeases && keyInfo!.database === 0))
         undecided.push(chunk.subarray(at - SnapshotEntry.data, at + pad4(keyLength + valueLength)));
       else text += this.#string(keyInfo!, value);
     }
@@ -182,9 +190,10 @@ export class Exporter {
     return text;
   }
 
-  /** A key is leased while its owner key has the same revision and deadline (src/commands/coordination/locks.ts). */
+  /** A key is leased while its owner key or its attachment has the same revision and deadline. */
   #isLeased(storedKey: Buffer, key: Buffer, record: StoredRecord): boolean {
     if (this.#lockKeys.size === 0) return false;
+    if (this.#lockKeys.has(versionOf(storedKey.toString('latin1'), record))) return true;
     const databasePrefix = storedKey.toString('latin1', 0, storedKey.length - key.length);
     return this.#lockKeys.has(versionOf(databasePrefix + ownerKey(key.toString('latin1')), record));
   }

@@ -149,6 +149,12 @@ export const workloads: readonly Workload[] = [
   ofWorkload('databases', { 'flushed databases': 'rare' }),
   ofWorkload('bulk', { 'exclusive entries': 'rare' }),
   ofWorkload('caches', {}),
+  ofWorkload('etcd', {
+    'etcd events': 'rare',
+    'etcd progress': 'rare',
+    'etcd old reads': 'rare',
+    'etcd leases ended': 'rare',
+  }),
   ofWorkload('history', { 'old states read': 'rare', 'old changes read': 'rare', reverts: 'rare' }),
   {
     name: 'upgrade',

@@ -7,7 +7,7 @@
  * - A lease lives until the leader ends it, whatever its deadline. So no client sees it expire and come back.
  * - All keys of a lease are deleted in one revision. A lease that has ended gets no further keys.
  */
-import { be64, be64At, ETCD_ID, KEY_HEAD_BYTES, spaceOf } from '../../store/history.js';
+import { be64, be64At, ETCD_ID, KEY_HEAD_BYTES, refreshKey, spaceOf } from '../../store/history.js';
 import type { Allowed } from '../context.js';
 import type { StoredRange } from '../history/reader.js';
 import { endOf } from '../listing/scan.js';
@@ -25,8 +25,6 @@ export const attachmentKey = (lease: string, key: string): string => spaceOf(ETC
 const deadlineKey = (deadline: number, lease: string): string => spaceOf(ETCD_ID, 'd') + be64(deadline) + lease;
 /** Marks a lease that has ended, and whose keys are still to be deleted. */
 export const endedKey = (lease: string): string => spaceOf(ETCD_ID, 'e') + lease;
-/** Has the log time from which all leases have their whole TTL again. */
-export const refreshKey = spaceOf(ETCD_ID, 'r');
 
 export const allLeases = rangeOf(leaseKey(''));
 export const allEnded = rangeOf(endedKey(''));
@@ -72,7 +70,8 @@ const listed = (id: string, seconds: number, deadline: number): Write[] => [
 
 export function grant(view: Past, id: string, seconds: number): Write[] {
   if (view.record(leaseKey(id)) ?? view.record(endedKey(id))) throw leaseExists;
-  return listed(id, seconds, view.timeMs + 1_000 * seconds);
+  const writes = listed(id, seconds, view.timeMs + 1_000 * seconds);
+  return view.record(refreshKey) ? writes : [...writes, [refreshKey, be64(0)]];
 }
 
 export const extend = ({ id, seconds, listedAt }: Lease, deadline: number): Write[] => [

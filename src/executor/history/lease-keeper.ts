@@ -16,7 +16,6 @@ import {
   leaseIn,
   maxRoundBytes,
   refreshedAt,
-  refreshKey,
   type Write,
 } from '../../commands/etcd/leases.js';
 import { Past, Present } from '../../commands/etcd/view.js';
@@ -27,7 +26,7 @@ import type { Timer } from '../../env/env.js';
 import { forgetCost, takeDeferredCost } from '../../lua/deferred-cost.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import type { ReplicaApi } from '../../replica/api.js';
-import { be64, HISTORY_KEY } from '../../store/history.js';
+import { be64, HISTORY_KEY, refreshKey } from '../../store/history.js';
 import { Quarters } from '../../store/reserve.js';
 import { type Client, newClient } from '../client.js';
 import type { Call } from '../request.js';

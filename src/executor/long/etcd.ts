@@ -24,7 +24,7 @@ import { mediumBytes } from '../../commands/replies/chunks.js';
 import { Failure } from '../../commands/replies/reply.js';
 import { type Budget, Overrun } from '../../lua/budget.js';
 import { paidBy } from '../../lua/deferred-cost.js';
-import { changeOverhead, compactionKey } from '../../store/history.js';
+import { changeOverhead, compactionKey, refreshKey } from '../../store/history.js';
 import type { Effect } from '../../store/rounds.js';
 import { logicalSize } from '../../store/store.js';
 import type { Attempt, AttemptResult, ReadScope } from './attempt.js';
@@ -50,6 +50,7 @@ function scopeOf(request: EtcdRequest, view: Past, seed: number): ReadScope {
       for (const key of [leaseKey(lease), endedKey(lease)]) keys.add(key, 0);
       if (request[0] === 'revoke' || request[0] === 'release') ranges.push(attachmentsOf(lease));
     }
+  if (request[0] === 'grant') keys.add(refreshKey, 0);
   if (request[0] === 'release')
     for (const attachment of view.records(ranges[0]!, 1_000)) keys.add(attachedIn(attachment), 0);
   const hashes = new Float64Array(keys.size);

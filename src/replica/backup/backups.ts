@@ -18,6 +18,7 @@ import { NodeError } from '../../config/options.js';
 import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import type { SnapshotReader } from '../../log/types.js';
 import type { LogRequest } from '../../protocol/cluster.js';
+import { refreshKey } from '../../store/history.js';
 import type { SnapshotState } from '../../store/snapshot.js';
 import type { Consensus } from '../consensus.js';
 import type { ReplicaCore } from '../host.js';
@@ -158,7 +159,7 @@ class Transfer extends FrameSender<Dependencies> {
   }
 
   #header(state: SnapshotState, dataVersion: number, { wallMs, logTimeMs, requestedAtMs }: Barrier): Uint8Array {
-    const { env, log, consensus } = this.replica;
+    const { env, log, consensus, store } = this.replica;
     const nowMs = env.clock.wall();
     // Log time stands still between entries, so the state of an idle cluster has the date of its last entry.
     const dateMs = Math.floor(Math.min(wallMs + state.logTimeMs - logTimeMs, nowMs));
@@ -166,7 +167,9 @@ class Transfer extends FrameSender<Dependencies> {
     // unreadable). The state has all writes acknowledged before that time, and none sent after it.
     const savedMs = Math.max(requestedAtMs, Math.min(consensus.logTime.stampedAt(state.applied) ?? dateMs, nowMs));
     const cluster = toHex(log.bootstrap!.clusterId);
-    return this.encoder.header({ dataVersion, dateMs, savedMs, cluster, state });
+    // The store is at least as recent as the state.
+    const lacksEtcdLeases = !store.loading && store.revisionOf(refreshKey, 0) === 0;
+    return this.encoder.header({ dataVersion, dateMs, savedMs, cluster, lacksEtcdLeases, state });
   }
 
   *#fromDisk(barrier: Barrier): Steps {

@@ -14,6 +14,7 @@ import { Messaging } from './connect/messaging.js';
 import { Tables } from './connect/tables.js';
 import { Databases } from './databases.js';
 import { Deadlines } from './deadlines.js';
+import { Etcd } from './etcd/etcd.js';
 import { Events } from './events.js';
 import { Fields } from './fields.js';
 import { Freshness } from './freshness.js';
@@ -72,6 +73,7 @@ function createAll(context: WorkloadContext, { seed, faults }: Plan) {
     coordination: new Coordination(context, !faults.some(({ kind }) => kind === 'clock drifts')),
     databases: new Databases(context),
     deadlines: new Deadlines(context),
+    etcd: new Etcd(context),
     events: new Events(context),
     fields: new Fields(context),
     freshness: new Freshness(context),
