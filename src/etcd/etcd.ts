@@ -51,6 +51,11 @@ export class Services implements EtcdPort {
     return this.parts.watches.count;
   }
 
+  /** Clients take this error as final, so a failover or a start must not cause it. */
+  get #lacksLeader(): boolean {
+    return this.#leaderlessSeconds > maxLeaderlessSeconds && !reachesLeader(this.node.replica);
+  }
+
   changed(): void {
     this.parts.watches.schedule();
   }
@@ -59,8 +64,7 @@ export class Services implements EtcdPort {
     this.parts.members.tick();
     if (++this.#seconds % progressSeconds === 0) this.parts.watches.notifyProgress();
     this.#leaderlessSeconds = reachesLeader(this.node.replica) ? 0 : this.#leaderlessSeconds + 1;
-    if (this.#leaderlessSeconds > maxLeaderlessSeconds)
-      for (const call of this.#streams) if (call.wire.needsLeader) call.end(noLeader);
+    if (this.#lacksLeader) for (const call of this.#streams) if (call.wire.needsLeader) call.end(noLeader);
   }
 
   stop(): void {
@@ -85,7 +89,7 @@ export class Services implements EtcdPort {
       if (this.load.calls >= maxCalls && peer.calls >= guaranteedCalls) throw tooManyRequests;
       if (method.isOpen) auth.checkEncryption(peer);
       else client = auth.clientOf(wire);
-      if (wire.needsLeader && !reachesLeader(this.node.replica)) throw noLeader;
+      if (wire.needsLeader && this.#lacksLeader) throw noLeader;
     } catch (error) {
       call.end(this.node.executor.internalErrors.toReply(error));
     }

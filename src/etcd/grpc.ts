@@ -1,6 +1,7 @@
 /** gRPC on one stream of HTTP/2, as in its PROTOCOL-HTTP2.md: a message is a flag, its length and its bytes. */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { refusal } from '../commands/etcd/requests.js';
+import type { Timers } from '../env/env.js';
 import { type Peer, uncountedBytes, type Wire } from './call.js';
 import { type Status, statusOf, unserved } from './errors.js';
 import type { Services } from './etcd.js';
@@ -31,9 +32,11 @@ class GrpcWire implements Wire {
   readonly needsLeader: boolean;
   readonly maxReplyBytes = Number.POSITIVE_INFINITY;
   readonly #stream: ServerHttp2Stream;
+  readonly #timers: Timers;
 
-  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, peer: Peer) {
+  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, peer: Peer, timers: Timers) {
     this.#stream = stream;
+    this.#timers = timers;
     this.peer = peer;
     this.token = (headers.token as string | undefined) || headers.authorization || undefined;
     this.needsLeader = headers.hasleader === 'true';
@@ -67,14 +70,19 @@ class GrpcWire implements Wire {
     const stream = this.#stream;
     const trailers = trailersOf(error);
     if (this.#isOver) return;
-    if (!stream.headersSent && !lastBytes) stream.respond({ ...responseHeaders, ...trailers }, { endStream: true });
-    else {
-      if (!stream.headersSent) stream.respond(responseHeaders, withTrailers);
-      stream.on('wantTrailers', () => stream.sendTrailers(trailers));
-      stream.end(lastBytes);
+    // A client that is still sending gets a reset after the status, so that the stream does not stay half open.
+    const close = (): void => this.#timers.defer(() => stream.resume().close());
+    if (!stream.headersSent && !lastBytes) {
+      stream.respond({ ...responseHeaders, ...trailers }, { endStream: true });
+      close();
+      return;
     }
-    // The rest of the input is dropped. gRPC's clients reset a stream that they have not ended.
-    stream.resume();
+    if (!stream.headersSent) stream.respond(responseHeaders, withTrailers);
+    stream.on('wantTrailers', () => {
+      stream.sendTrailers(trailers);
+      if (!stream.readableEnded) close();
+    });
+    stream.end(lastBytes);
   }
 
   /** The client sees `Internal`, after which it resumes a watch, but repeats no write. */
@@ -150,7 +158,7 @@ export function serveGrpc(
   peer: Peer,
 ): void {
   stream.on('error', ignore);
-  const wire = new GrpcWire(stream, headers, peer);
+  const wire = new GrpcWire(stream, headers, peer, services.node.env.timers);
   const method = methodsByPath.get(headers[':path']!);
   if (headers[':method'] !== 'POST' || !headers['content-type']?.startsWith('application/grpc')) {
     if (!stream.destroyed) stream.respond({ ':status': 415 }, { endStream: true });

@@ -85,12 +85,12 @@ export class Transaction implements View {
   }
 
   /** Evaluates the comparisons, and returns what runs the chosen operations. */
-  plan(operation: Operation): () => OperationResult {
-    if (operation[0] === 'put') return this.#planPut(operation);
+  plan(operation: Operation, isInTxn = false): () => OperationResult {
+    if (operation[0] === 'put') return this.#planPut(operation, isInTxn);
     if (operation[0] === 'delete') return () => this.#delete(operation);
     if (operation[0] === 'range') return () => this.#range(operation);
     const holds = operation[1].every((one) => this.#holds(one));
-    const steps = operation[holds ? 2 : 3].map((one) => this.plan(one));
+    const steps = operation[holds ? 2 : 3].map((one) => this.plan(one, true));
     return () => [Number(holds), steps.map((step) => step())];
   }
 
@@ -144,7 +144,7 @@ export class Transaction implements View {
     return [Number(this.hasWritten), chunks, count, 0];
   }
 
-  #planPut([, key, flags, newValue, newLease]: Put): () => KeysResult {
+  #planPut([, key, flags, newValue, newLease]: Put, isInTxn: boolean): () => KeysResult {
     const view = this.#view;
     const { reader, state, found: old } = this.#decisive(key);
     if (key.length > MAX_RECORDED_KEY_BYTES)
@@ -155,8 +155,10 @@ export class Transaction implements View {
       throw refusal('failedPrecondition', `${what}; use another key, or delete it with DEL`);
     }
     if (newLease) checkKeys(view, newLease, this.#caller.permissions, maxCheckedKeys);
-    if (!old && flags & (Flag.keepsValue | Flag.keepsLease)) throw keyNotFound;
-    if (newLease && !findLease(view, newLease)) throw leaseNotFound;
+    const lacksKey = !old && (flags & (Flag.keepsValue | Flag.keepsLease)) !== 0;
+    // etcd looks at the key first only in a transaction.
+    if (newLease && !(lacksKey && isInTxn) && !findLease(view, newLease)) throw leaseNotFound;
+    if (lacksKey) throw keyNotFound;
     const value = flags & Flag.keepsValue ? old!.value : newValue;
     const lease = flags & Flag.keepsLease ? old!.lease : newLease;
     const revision = view.revision + 1;

@@ -1,5 +1,5 @@
 /**
- * The leader ends etcd's leases (src/commands/etcd/leases.ts) at the start of its rounds, each in one revision. A
+ * The leader ends etcd's leases (src/commands/etcd/leases.ts) at the end of its rounds, each in one revision. A
  * thread deletes the keys of a lease that has too many for a round.
  *
  * Invariant: no lease ends within its TTL after the start of a term or the end of an outage, as in etcd. One record
@@ -153,7 +153,8 @@ export class LeaseKeeper {
     for (const key of dueKeys) {
       if (slice.isOver) break;
       const writesOf = (view: Past): Write[] => {
-        const lease = findLease(view, leaseIn(key))!;
+        const lease = findLease(view, leaseIn(key));
+        if (!lease) return [];
         return lease.deadline > view.timeMs ? extend(lease, lease.deadline) : end(view, lease, maxBytes).writes;
       };
       if (request(writesOf)) hasProgress = true;

@@ -22,7 +22,7 @@ import type { ReplicaCore } from '../host.js';
 import type { Rejoining } from '../membership/rejoining.js';
 
 interface Dependencies extends Pick<ReplicaCore, 'store' | 'now'> {
-  readonly application: Pick<Application, 'hasOwnDeadlines'>;
+  readonly application: Pick<Application, 'hasExpiringFields' | 'hasEtcdLeases'>;
   readonly consensus: Pick<
     Consensus,
     'leading' | 'raft' | 'sendToPeer' | 'proposeEmpty' | 'logTime' | 'pendingOutageMs'
@@ -72,7 +72,7 @@ export class PassingTime {
     const { consensus, store, freeSpace, application } = this.#replica;
     consensus.logTime.countOutage();
     const { term, logTime } = consensus.leading()!;
-    const isKnown = store.applied === consensus.raft!.lastIndex && !application.hasOwnDeadlines();
+    const isKnown = store.applied === consensus.raft!.lastIndex && !application.hasExpiringFields();
     if (freeSpace.refuses && isKnown && (store.earliestDeadline ?? Number.POSITIVE_INFINITY) > logTime) return;
     this.#counted = { term, index: consensus.proposeEmpty()!, at: this.#replica.now() };
   }
@@ -95,7 +95,8 @@ export class PassingTime {
   record(ageMs = maxAgeMs): number | undefined {
     const { consensus, store, freeSpace, rejoining, application } = this.#replica;
     if (!this.#isOlderThan(ageMs) || freeSpace.refuses || rejoining.refusesClients || store.loading) return undefined;
-    return store.stats().expiringKeys > 0 || application.hasOwnDeadlines() ? consensus.proposeEmpty() : undefined;
+    const hasDeadlines = store.stats().expiringKeys > 0 || application.hasExpiringFields() || application.hasEtcdLeases;
+    return hasDeadlines ? consensus.proposeEmpty() : undefined;
   }
 
   /** Whether this node leads, and its last entry is committed and older than `ageMs`. */

@@ -5,11 +5,13 @@
  * Invariant: once a stall has lasted for `holdAfterMs`, the leader appends no entry that could expire a key, until it
  * has committed its log. The writes that wait are not stamped yet, so the outage does not count against their TTLs.
  */
+import type { Application } from '../application.js';
 import type { Consensus } from '../consensus.js';
 import type { ReplicaCore } from '../host.js';
 import { maxPauseMs } from './outages.js';
 
 interface Dependencies extends Pick<ReplicaCore, 'store' | 'options' | 'raft'> {
+  readonly application: Pick<Application, 'hasEtcdLeases'>;
   readonly consensus: Pick<Consensus, 'logTime'>;
 }
 
@@ -29,12 +31,15 @@ export class Stalls {
 
   /** To be called before and after the entries of each pass are appended. */
   check(now: number): void {
-    const { raft, store, consensus, options } = this.#replica;
+    const { raft, store, consensus, options, application } = this.#replica;
     if (raft?.role === 'leader' && raft.commit < raft.lastIndex) {
       if (raft.commit !== this.#commit && !this.holdsEntries) this.#since = now;
       this.#commit = raft.commit;
-      if (now - this.#since >= holdAfterMs && store.earliestDeadline !== undefined)
-        this.holdsEntries ||= store.earliestDeadline <= consensus.logTime.now(raft.term) + holdAfterMs;
+      if (now - this.#since < holdAfterMs) return;
+      const { earliestDeadline } = store;
+      const isNear =
+        earliestDeadline !== undefined && earliestDeadline <= consensus.logTime.now(raft.term) + holdAfterMs;
+      this.holdsEntries ||= isNear || application.hasEtcdLeases;
       return;
     }
     const ms = Math.round(now - this.#since);

@@ -1,4 +1,4 @@
-/** A client of etcd's API in the simulation. It calls the services of one node without HTTP/2, but with their delays. */
+/** A client of etcd's API in the simulation. It calls the services of one node without HTTP/2, after a short delay. */
 import type { Wire } from '../../../../src/etcd/call.js';
 import type { Status } from '../../../../src/etcd/errors.js';
 import { Services } from '../../../../src/etcd/etcd.js';

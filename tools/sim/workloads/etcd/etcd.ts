@@ -3,8 +3,8 @@
  * watchers meet its floor.
  *
  * Checked: single keys are linearizable; a write's reply has the revision and counters that ranges and events show
- * later; watches keep their guarantees (watcher.ts); and the keys of a lease go together, not before its TTL has passed,
- * and in the end.
+ * later; watches keep their guarantees (watcher.ts); and the keys of a lease go together, not before its TTL has
+ * passed, and in the end.
  */
 import { encodeRequest } from '../../../../src/protocol/cluster.js';
 import { type Answer, checkLinearizable, type Invocation, type Operation } from '../../check/linearizability.js';

@@ -1,0 +1,322 @@
+/** etcd's port on real sockets: the framing of gRPC, the gateway, TLS, and the limits of connections and memory. */
+import { once } from 'node:events';
+import { get as getSecurely } from 'node:https';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { expect, it, onTestFinished } from 'vitest';
+import { MIB } from '../../../src/base/sizes.js';
+import type { NodeOptions } from '../../../src/config/options.js';
+import { realEnv } from '../../../src/env/real.js';
+import type { RealTls } from '../../../src/env/tls/real-tls.js';
+import type { Services } from '../../../src/etcd/etcd.js';
+import { EtcdListener } from '../../../src/etcd/listener.js';
+import { CLIENT_PREFIX } from '../../../src/protocol/certificate-names.js';
+import { defaultNodeOptions, startRuntime } from '../../../src/server/main.js';
+import { caBelow, certificateOf, everything, issuer, tlsOf } from '../../support/certificates.js';
+import { freePort, hangMs, NodePlace, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
+import { LineClient } from '../../support/line-client.js';
+import { frameOf, GrpcClient, read, requestFrame } from './grpc-client.js';
+
+/** A node with 512 MiB in the test's own thread, and a history of all keys. */
+async function started(options: Partial<NodeOptions> = {}, tls?: RealTls) {
+  const [port, etcdPort] = [await freePort(), await freePort()];
+  const limits = { memoryBytes: 512 * MIB, memoryLimitBytes: 128 * MIB, requestTimeoutMs: 60_000 };
+  const all = { ...defaultNodeOptions, ...limits, dataDir: temporaryDirectory(), port, etcdPort, log() {}, ...options };
+  const runtime = await startRuntime(realEnv(tls), all);
+  const listener = await EtcdListener.open(runtime);
+  onTestFinished(async () => {
+    listener.destroy();
+    await runtime.stop();
+  });
+  const { node } = runtime;
+  await node.askLeader({ request: 'databases' }, hangMs);
+  expect(await node.askLeader({ request: 'history', action: 'add' }, hangMs)).toBe('{"done":true}');
+  const url = `${tls ? 'https' : 'http'}://127.0.0.1:${etcdPort}`;
+  const { pools } = node.connections.memory;
+  const { load } = node.etcd as Services;
+  const isIdle = () => load.calls + load.waitingBytes === 0 && Object.values(pools).every(({ bytes }) => bytes === 0);
+  return { runtime, url, port, etcdPort, pools, load, idle: () => until('all memory is free', hangMs, isIdle) };
+}
+
+const post = async (url: string, body: string, headers = {}) => {
+  const response = await fetch(url, { method: 'POST', body, headers });
+  return { status: response.status, body: await response.json() };
+};
+
+it('reads a message that is split at every byte, and several in one frame', async () => {
+  const { url, idle } = await started();
+  const client = new GrpcClient(url);
+  const stream = client.open('Put');
+  const outcome = read(stream, () => {});
+  for (const byte of requestFrame('Put', { key: 'a', value: 'v'.repeat(20) }))
+    await new Promise((resolve) => stream.write(Buffer.of(byte), resolve));
+  stream.end();
+  expect(await outcome).toMatchObject({ code: 0 });
+  const messages: Buffer[] = [];
+  const renewals = client
+    .open('LeaseKeepAlive')
+    .end(Buffer.concat([0, 1, 2].map((ID) => requestFrame('LeaseKeepAlive', { ID }))));
+  expect([await read(renewals, (one) => messages.push(one)), messages.length]).toEqual([{ code: 0, text: '' }, 3]);
+  await idle();
+});
+
+it('answers bad requests with a status, and goes on', async () => {
+  const { url, idle } = await started();
+  const client = new GrpcClient(url);
+  const cases: [name: string, bytes: Uint8Array, code: number, text: RegExp][] = [
+    ['Put', Buffer.of(), 13, /no message/],
+    ['Put', Buffer.of(0, 0), 13, /ends within a message/],
+    ['Put', frameOf(Buffer.of(10), 0, 5_000), 13, /ends within a message/],
+    ['Put', frameOf(Buffer.of(10, 200)), 13, /cannot be read/],
+    ['Put', frameOf(Buffer.of(), 1), 12, /compressed/],
+    ['Put', frameOf(Buffer.of(), 0, 2 ** 32 - 1), 8, /larger than max/],
+    ['Put', requestFrame('Put', { key: 'a', value: 'v'.repeat(1.5 * MIB) }), 3, /etcdserver: request is too large/],
+    ['Watch', frameOf(Buffer.alloc(50_000)), 3, /too large/],
+    ['Authenticate', frameOf(Buffer.alloc(5_000)), 3, /too large/],
+    ['Snapshot', frameOf(Buffer.of()), 12, /use: distributed backup save/],
+  ];
+  for (const [name, bytes, code, text] of cases)
+    expect(await client.send(name, bytes)).toEqual({ code, text: expect.stringMatching(text) });
+  const [headers] = await once(client.open('Put', { 'content-type': 'text/plain' }).end(), 'response');
+  expect(headers[':status']).toBe(415);
+  await client.call('Put', { key: 'a', value: 'v'.repeat(1.4 * MIB) });
+  await idle();
+});
+
+it('takes 300 large puts at once within its pool, and short ones while uploads have stalled', async () => {
+  const { url, pools, idle } = await started();
+  const client = new GrpcClient(url);
+  const large = requestFrame('Put', { key: 'large', value: 'v'.repeat(MIB) });
+  const stalled = Array.from({ length: 5 }, () => client.open('Put'));
+  for (const stream of stalled) stream.write(large.subarray(0, -1));
+  await until('the uploads', hangMs, () => pools.large_http_bodies.waiters === 3);
+  await client.call('Put', { key: 'short', value: 'v'.repeat(10_000) });
+  expect(pools.large_http_bodies.waiters).toBe(3);
+  for (const stream of stalled) stream.close(8);
+  const outcomes = await Promise.all(Array.from({ length: 300 }, () => client.send('Put', large)));
+  expect(new Set(outcomes.map(({ code }) => code))).toEqual(new Set([0]));
+  await idle();
+});
+
+it('refuses calls beyond the limit of a node at once, but not the first calls of another client', async () => {
+  const { url, load, idle } = await started();
+  const greedy = [new GrpcClient(url), new GrpcClient(url)];
+  for (const client of greedy) {
+    await client.connected;
+    for (let i = 1; i <= 10_000; i++) {
+      client.open('Watch');
+      if (i % 500 === 0) await until('the calls', hangMs, () => load.calls % 10_000 === i % 10_000 && load.calls > 0);
+    }
+  }
+  const other = new GrpcClient(url);
+  await other.call('Put', { key: 'a' });
+  for (let i = 0; i < 4; i++) await other.watch({ key: 'a' });
+  await expect(other.call('Put', { key: 'a' })).rejects.toMatchObject({
+    code: 8,
+    message: 'etcdserver: too many requests',
+  });
+  for (const { session } of [...greedy, other]) session.destroy();
+  await idle();
+});
+
+it('counts its connections against the limit of the node', async () => {
+  const { url, runtime } = await started({ maxConnections: 2 });
+  const clients = [new GrpcClient(url), new GrpcClient(url)];
+  for (const client of clients) await client.call('Status');
+  await expect(new GrpcClient(url).call('Status')).rejects.toMatchObject({ code: undefined });
+  for (const { session } of clients) session.destroy();
+  await until('the connections have closed', hangMs, () => runtime.node.connections.countedConnections === 0);
+});
+
+it('closes a connection that sends nothing, or does not log in, and keeps one that has', async () => {
+  const { url, port, etcdPort } = await started();
+  const admin = await LineClient.connect(port);
+  onTestFinished(() => admin.close());
+  await admin.askAll([
+    'ACL SETUSER root on >secret allkeys allchannels +@all',
+    'AUTH root secret',
+    'ACL SETUSER default off',
+  ]);
+  const known = new GrpcClient(url);
+  const { token } = await known.call('Authenticate', { name: 'root', password: 'secret' });
+  const [silent, stranger] = [connect(etcdPort, '127.0.0.1').resume(), new GrpcClient(url)];
+  await expect(stranger.call('Range', { key: 'a' })).rejects.toThrow(/user name is empty/);
+  await Promise.all([once(silent, 'close'), new Promise((resolve) => stranger.session.on('close', resolve))]);
+  expect(await known.call('Range', { key: 'a' }, { token })).toMatchObject({ count: 0 });
+});
+
+it('lets no web page use the gateway, and refuses JSON that would be read as something else', async () => {
+  const { url, idle } = await started();
+  const body = JSON.stringify({ key: btoa('a'), value: btoa('1') });
+  for (const origin of ['https://example.com', 'null', url])
+    expect(await post(`${url}/v3/kv/put`, body, { origin })).toMatchObject({ status: 403 });
+  expect((await fetch(`${url}/v3/kv/put?key=YQ==`)).status).toBe(404);
+  for (const field of [
+    '"limit":"many"',
+    '"limit":1.5',
+    '"sort_order":"DESC"',
+    '"keys_only":"false"',
+    '"range_end":[1]',
+    '"limit":9223372036854775808',
+  ])
+    expect(await post(`${url}/v3/kv/range`, `{"key":"YQ==",${field}}`)).toMatchObject({
+      status: 400,
+      body: { code: 3 },
+    });
+  expect((await post(`${url}/v3/kv/range`, '{"key":"YQ=="}')).body).toEqual({ header: expect.anything() });
+  expect((await post(`${url}/v3/lease/grant`, '{"ID":9007199254740993,"TTL":5}')).body).toMatchObject({
+    ID: '9007199254740993',
+  });
+  await idle();
+});
+
+it('refuses a write whose reply is too long for the gateway, before it has an effect', async () => {
+  const etcdPort = await freePort();
+  const url = `http://127.0.0.1:${etcdPort}`;
+  await nodeProcess('--etcd-port', `${etcdPort}`);
+  const client = new GrpcClient(url);
+  for (const key of 'abcde') await client.call('Put', { key, value: 'v'.repeat(MIB) });
+  const all = '"key":"AA==","range_end":"AA=="';
+  for (const path of ['range', 'deleterange'])
+    expect(await post(`${url}/v3/kv/${path}`, `{${all},"prev_kv":true}`)).toMatchObject({ status: 429 });
+  expect((await post(`${url}/v3/kv/range`, `{${all},"limit":3}`)).body).toMatchObject({
+    count: '5',
+    kvs: { length: 3 },
+  });
+});
+
+it('frees a watch of the gateway when its client leaves', async () => {
+  const { url, runtime, idle } = await started();
+  const controller = new AbortController();
+  await fetch(`${url}/v3/watch`, {
+    method: 'POST',
+    body: '{"create_request":{"key":"YQ=="}}',
+    signal: controller.signal,
+  });
+  expect(runtime.node.etcd!.watchers).toBe(1);
+  controller.abort();
+  await idle();
+  expect(runtime.node.etcd!.watchers).toBe(0);
+});
+
+it('follows the rules for TLS and client certificates, and takes the user from a certificate', async () => {
+  const tls = tlsOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }), everything);
+  const { url, runtime } = await started({}, tls);
+  await runtime.node.askLeader(
+    { request: 'user', name: 'default', rules: ['on', 'nopass', '~*', '&*', '+@all'] },
+    hangMs,
+  );
+  const ca = issuer.cert;
+  const secureClient = async (signer = issuer, names: string[] = []) =>
+    new GrpcClient(url, { ca, ...(await certificateOf(signer, { names })) });
+  const refusals: [GrpcClient, RegExp][] = [
+    [new GrpcClient(url.replace('https', 'http')), /TLS only; use https/],
+    [new GrpcClient(url, { ca }), /certificate of this client is missing/],
+    [await secureClient(await caBelow(undefined, 'another')), /certificate of this client/],
+  ];
+  for (const [client, reason] of refusals)
+    for (const name of ['Range', 'Watch', 'MemberList'])
+      await expect(client.call(name, { key: 'a' })).rejects.toThrow(reason);
+  const trusted = await secureClient();
+  await trusted.call('Put', { key: 'a' });
+  expect([trusted.session.alpnProtocol, await trusted.call('MemberList')]).toMatchObject([
+    'h2',
+    { members: [{ clientURLs: [url] }] },
+  ]);
+  const browsing = { ca, ...(await certificateOf(issuer, {})), ALPNProtocols: ['h2', 'http/1.1'], agent: false };
+  expect(await text((await once(getSecurely(`${url}/version`, browsing), 'response'))[0])).toContain(
+    '"etcdcluster":"3.5.0"',
+  );
+
+  await runtime.node.askLeader({ request: 'user', name: 'reader', rules: ['on', '~a*', '+@read'] }, 5_000);
+  const reader = await secureClient(issuer, [`${CLIENT_PREFIX}reader`]);
+  expect(await reader.call('Range', { key: 'a' })).toMatchObject({ count: 1 });
+  await expect(reader.call('Put', { key: 'a' })).rejects.toThrow(/permission denied/);
+});
+
+it('tells its clients to go away when it stops, and finishes the calls in progress', async () => {
+  const { url, runtime, load } = await started();
+  const client = new GrpcClient(url);
+  const { ended } = await client.watch({ key: 'a' });
+  const frame = requestFrame('Put', { key: 'b' });
+  const put = client.open('Put');
+  const outcome = read(put, () => {});
+  put.write(frame.subarray(0, -1));
+  await until('the put has begun', hangMs, () => load.calls === 2);
+  const goneAway = once(client.session, 'goaway');
+  runtime.node.etcd!.stop();
+  put.end(frame.subarray(-1));
+  expect([(await goneAway)[0], await ended, await outcome]).toMatchObject([0, { code: 14 }, { code: 0 }]);
+});
+
+async function nodeProcess(...args: string[]) {
+  const folder = temporaryDirectory();
+  const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node'), args });
+  onTestFinished(() => node.kill());
+  await node.start();
+  await runProgram(['history', 'add', '--all', '--at', node.address]);
+  return { node, folder };
+}
+
+it('leaves leased keys out of an export, and refuses watches across a restore', async () => {
+  const etcdPort = await freePort();
+  const { node, folder } = await nodeProcess('--etcd-port', `${etcdPort}`);
+  const client = new GrpcClient(`http://127.0.0.1:${etcdPort}`);
+  await client.call('LeaseGrant', { ID: 1, TTL: 600 });
+  for (const key of ['leased', 'detached']) await client.call('Put', { key, lease: 1 });
+  const { header } = await client.call('Put', { key: 'detached' });
+  const { stdout } = await runProgram(['export', '--at', node.address]);
+  expect(
+    stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line).key),
+  ).toEqual(['detached']);
+
+  const file = join(folder, 'backup');
+  await runProgram(['backup', 'save', file, '--at', node.address]);
+  const lost = await client.call('Put', { key: 'lost' });
+  await node.kill();
+  const restored = new NodePlace({
+    id: 1,
+    port: node.port,
+    directory: join(folder, 'restored'),
+    args: ['--etcd-port', `${etcdPort}`],
+  });
+  expect(await runProgram(['backup', 'restore', file, '--data-dir', restored.directory])).toMatchObject({ code: 0 });
+  onTestFinished(() => restored.kill());
+  await restored.start();
+  const again = new GrpcClient(`http://127.0.0.1:${etcdPort}`);
+  const { kvs, header: newest } = await again.call('Range', { key: 'leased' });
+  expect(kvs).toMatchObject([{ lease: 1 }]);
+  for (const start_revision of [header.revision, lost.header.revision + 1]) {
+    const { responses } = await again.watch({ key: 'lost', start_revision });
+    await until('the watch has ended', hangMs, () => responses.length > 1);
+    expect(responses[1]!.compact_revision).toSatisfy(
+      (first: number) => first > start_revision && first <= newest.revision + 1,
+    );
+  }
+});
+
+it('says which port is in use, and needs the store in WebAssembly', async () => {
+  const { etcdPort } = await started();
+  const flags = ['--port', '0', '--data-dir', temporaryDirectory(), '--etcd-port'];
+  expect((await runProgram([...flags, `${etcdPort}`])).stderr).toMatch(/is in use; choose another with --etcd-port/);
+  expect((await runProgram([...flags, `${await freePort()}`, '--store', 'js'])).stderr).toMatch(/leave out --store js/);
+  expect((await runProgram([...flags, '1', '--etcd-url', 'db1:2379'])).stderr).toMatch(/should be a URL with a scheme/);
+});
+
+it.each([
+  [[], false],
+  [['--etcd-port'], true],
+])('a node with the flags %j loads HTTP/2: %s', async (flags, loads) => {
+  const report = "process.on('exit', () => console.error(process.moduleLoadList.filter((name) => /http2/.test(name))))";
+  const args = flags.length > 0 ? [...flags, `${await freePort()}`] : [];
+  const nodeArgs = ['--import', `data:text/javascript,${report}`];
+  const node = new NodePlace({ id: 1, port: await freePort(), directory: temporaryDirectory(), args, nodeArgs });
+  const program = node.spawn();
+  await node.ready();
+  await node.terminate();
+  expect(program.stderr.includes('http2')).toBe(loads);
+});
