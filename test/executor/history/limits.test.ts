@@ -1,7 +1,7 @@
 /** Where REVERT and the cursors of HISTORY must stop. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { MIB } from '../../../src/base/sizes.js';
-import { mapOf, scene } from './support.js';
+import { mapOf, scene, storeOf } from './support.js';
 
 it('refuses a cursor inside a revision that has been trimmed since', async () => {
   const { ask, request, revision } = await scene();
@@ -17,6 +17,25 @@ it('names no key before the range in a cursor', async () => {
   const start = await revision();
   await ask(...Array.from({ length: 20_001 }, () => 'SET h/a-secret 1'));
   expect(mapOf(await ask(`HISTORY CHANGES h/b h/c ${start}`))).toMatchObject({ key: '', changes: [] });
+});
+
+it('an old state of a few keys costs the same however many changes have followed', async () => {
+  const { cluster, ask, revision, stateAt } = await scene();
+  await ask('MSET h/a old h/b old');
+  const start = await revision();
+  await ask('DEL h/a', ...Array.from({ length: 3_000 }, () => 'SET h/b new'));
+  const { mock } = vi.spyOn(storeOf(cluster.node(1)), 'keys');
+  expect(await stateAt(start)).toEqual({ 'h/a': 'old', 'h/b': 'old' });
+  expect(mock.results.flatMap(({ value }) => value).length).toBeLessThan(200);
+});
+
+it('lists an old state of many keys, which have had too many changes to sort', async () => {
+  const { ask, revision, stateAt } = await scene();
+  const keys = Array.from({ length: 600 }, (_, n) => `h/${n}`);
+  await ask(...keys.map((key) => `SET ${key} old`));
+  const start = await revision();
+  await ask(...Array.from({ length: 4_100 }, () => 'SET h/x new'), ...keys.map((key) => `DEL ${key}`));
+  expect(await stateAt(start)).toEqual(Object.fromEntries(keys.map((key) => [key, 'old'])));
 });
 
 it('refuses a revert that would restore more than a commit may write', async () => {
