@@ -188,8 +188,9 @@ export class History {
   #checkFloor(client: SimClient, revision: number, done: Done): void {
     this.counts['compacted reads']++;
     client.send('HISTORY LIST', (reply) => {
-      const [history] =
-        outcomeOf(reply) === 'acknowledged' ? (JSON.parse(reply!) as { floor: number; bytes: number }[]) : [];
+      type Listed = { prefix: string; floor: number; bytes: number };
+      const histories = outcomeOf(reply) === 'acknowledged' ? (JSON.parse(reply!) as Listed[]) : [];
+      const history = histories.find(({ prefix }) => btoa(prefix) === target.prefix);
       if (history && history.floor <= revision)
         fail(`revision ${revision} was refused, but the floor is ${history.floor}`);
       if (history && !this.#fillsStore && history.bytes < trimmedBytes / 2)
