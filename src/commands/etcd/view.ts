@@ -111,10 +111,13 @@ export class Past implements View {
 
   /** It copies no value, if the source can avoid that. */
   has(key: string): boolean {
-    const revision = this.#source.revisionOf?.(key, this.timeMs) ?? 0;
-    if (revision === 0 || revision > this.revision || !this.#source.stringLength) return this.get(key) !== undefined;
+    const source = this.#source;
+    const record = source.stringLength ? undefined : source.read(key, this.timeMs);
+    const revision = record?.revision ?? source.revisionOf?.(key, this.timeMs) ?? 0;
+    if (revision === 0 || revision > this.revision) return this.get(key) !== undefined;
     addCost(20);
-    return this.readerOf(key) !== undefined && this.#source.stringLength(key, this.timeMs) !== undefined;
+    const isString = record ? record.type === ValueType.string : source.stringLength!(key, this.timeMs) !== undefined;
+    return isString && this.readerOf(key) !== undefined;
   }
 
   get(key: string): KeyValue | undefined {

@@ -1,5 +1,5 @@
 /** Ranges and transactions, where they meet our other protocols and limits. ../differential/ compares with etcd. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { MIB } from '../../../src/base/sizes.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
 import { EtcdClient } from '../../../tools/sim/workloads/etcd/client.js';
@@ -140,6 +140,25 @@ it('runs a transaction that deletes 30,000 keys on a thread, in the revision tha
   expect(await call('Range', { ...all, revision: revision - 1, count_only: true })).toMatchObject({ count: 30_000 });
   expect(nodeOf(2).replica.meters.longRuns.read().count).toBe(1);
   await expectAgreement();
+});
+
+it('lets other clients wait beyond the request timeout while a large deletion is applied', async () => {
+  const { cluster, client, putAll, nodeOf, settled } = await scene({}, { requestTimeoutMs: 1_000 });
+  await putAll(numbered(30_000));
+  const { store, applier } = nodeOf(2).replica;
+  const apply = store.apply.bind(store);
+  let slowUntil: number | undefined;
+  const isSlow = (): boolean => {
+    if (applier.records.some((record) => record.length > 100_000)) slowUntil ??= cluster.now + 5_000;
+    return cluster.now < (slowUntil ?? 0);
+  };
+  vi.spyOn(store, 'apply').mockImplementation(() => (isSlow() ? 'more' : apply()));
+  vi.spyOn(store, 'takeSnapshotWait').mockImplementation(isSlow);
+  const deletion = client.call('DeleteRange', all);
+  await cluster.until(() => slowUntil !== undefined);
+  const others = [client.call('Put', { key: 'h/a' }), client.call('Range', { key: 'h/000000' })];
+  expect(await settled(Promise.all([deletion, ...others]))).toMatchObject([{ deleted: 30_000 }, {}, { count: 0 }]);
+  expect(cluster.now).toBeGreaterThan(slowUntil!);
 });
 
 it('keeps a transaction that only reads, and a long reply, out of the log', async () => {
