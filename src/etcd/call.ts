@@ -54,7 +54,10 @@ export class Call {
   readonly #isStream: boolean;
   /** A lease is released when the pieces before it are written. */
   #queue: (Uint8Array | Lease)[] = [];
+  #leases: Set<Lease> | undefined;
+  /** Counts the output of a stream, except for the `#leasedBytes` that have leases of their own. */
   #streamLease: Lease | undefined;
+  #leasedBytes = 0;
   #isWriting = false;
   #ending: { readonly error: Status | undefined } | undefined;
   #transferredBytes = 0;
@@ -87,7 +90,6 @@ export class Call {
     this.#leases.add(lease);
     return lease;
   }
-  #leases: Set<Lease> | undefined;
 
   release(lease: Lease): void {
     this.#leases!.delete(lease);
@@ -129,6 +131,7 @@ export class Call {
     this.unsentBytes += bytes;
     const owner = lease ?? (this.#isStream ? undefined : this.leaseOfReply(bytes));
     if (owner) this.#queue.push(owner);
+    this.#leasedBytes += owner?.bytes ?? 0;
     if (!this.#isStream) this.#ending = { error: undefined };
     this.#flush();
   }
@@ -141,9 +144,13 @@ export class Call {
   }
 
   #flush(): void {
+    while (!this.#isWriting && this.#queue[0] instanceof Lease) {
+      this.#leasedBytes -= this.#queue[0].bytes;
+      this.release(this.#queue.shift() as Lease);
+    }
     if (this.#isStream && !this.isClosed) {
       this.#streamLease ??= this.lease(this.streamPool);
-      this.#streamLease.resize(this.unsentBytes + pieceOverhead * this.#queue.length);
+      this.#streamLease.resize(Math.max(0, this.unsentBytes - this.#leasedBytes) + pieceOverhead * this.#queue.length);
     }
     if (this.#isWriting || this.isClosed) return;
     const bytes = this.#takeBytes();
@@ -153,7 +160,6 @@ export class Call {
 
   #takeBytes(): Uint8Array | undefined {
     const queue = this.#queue;
-    while (queue[0] instanceof Lease) this.release(queue.shift() as Lease);
     let count = 0;
     let length = 0;
     for (; length < bytesPerWrite && queue[count] instanceof Uint8Array; count++) {

@@ -127,6 +127,8 @@ export class Input {
     if (call.unsentBytes > maxShortBytes && !call.streamPool.hasSpace('write')) return void call.abort();
     if (this.#queue.length >= (lease.pool.hasSpace('write') ? maxQueuedRequests : requestsPerTurn))
       return void call.end(tooManyRequests);
+    // A stream lasts long, so it must not stay the oldest reservation of its pool.
+    lease.pool.withdraw(lease);
     lease.resize(lease.bytes + bytes - reservedBytes);
     this.#queue.push({ request, bytes });
     if (!this.#isWorking) void this.#work(() => this.#serveTurn(lease));

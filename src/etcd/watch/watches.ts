@@ -247,11 +247,14 @@ export class Watches {
     if (watcher) {
       if (this.#catchUp(watcher, view, slice, slices)) this.#wake(stream);
     } else if (stream.wantsProgress) {
-      const watchers = [...stream.watchers.values()];
-      stream.wantsProgress = false;
-      slice.spend(watchers.length);
-      if (watchers.length > 0 && watchers.every(({ position }) => position <= view.revision))
+      let position = 0;
+      for (const one of stream.watchers.values()) position = Math.max(position, one.position);
+      slice.spend(stream.watchers.size);
+      // As in etcd, a watcher that begins in the future leaves the request unanswered.
+      stream.wantsProgress = position > this.#revision && position <= view.revision;
+      if (stream.watchers.size > 0 && position <= this.#revision)
         stream.notify(this.#revision, { watch_id: noWatcher });
+      this.#wake(stream);
     }
   }
 

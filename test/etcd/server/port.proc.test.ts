@@ -1,5 +1,7 @@
 /** etcd's port on real sockets: the framing of gRPC, the gateway, TLS, and the limits of connections and memory. */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { get as getSecurely } from 'node:https';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -14,7 +16,7 @@ import { EtcdListener } from '../../../src/etcd/listener.js';
 import { CLIENT_PREFIX } from '../../../src/protocol/certificate-names.js';
 import { defaultNodeOptions, startRuntime } from '../../../src/server/main.js';
 import { caBelow, certificateOf, everything, issuer, tlsOf } from '../../support/certificates.js';
-import { freePort, hangMs, NodePlace, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
+import { freePort, hangMs, NodePlace, program, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
 import { LineClient } from '../../support/line-client.js';
 import { frameOf, GrpcClient, read, requestFrame } from './grpc-client.js';
 
@@ -259,7 +261,7 @@ async function nodeProcess(...args: string[]) {
   return { node, folder };
 }
 
-it('leaves leased keys out of an export, and refuses watches across a restore', async () => {
+it('keeps leased keys from exports and --delete-extra, and refuses watches across a restore', async () => {
   const etcdPort = await freePort();
   const { node, folder } = await nodeProcess('--etcd-port', `${etcdPort}`);
   const client = new GrpcClient(`http://127.0.0.1:${etcdPort}`);
@@ -273,6 +275,14 @@ it('leaves leased keys out of an export, and refuses watches across a restore', 
       .split('\n')
       .map((line) => JSON.parse(line).key),
   ).toEqual(['detached']);
+  const [exported, long] = [join(folder, 'dump.rdb'), 'k'.repeat(60_000)];
+  writeFileSync(exported, execFileSync(process.execPath, [program, 'export', '--rdb', '--at', node.address]));
+  const line = await node.connect();
+  await line.askAll(Array.from({ length: 3_000 }, (_, i) => `SET ${i < 50 ? long : ''}${i} v`));
+  line.close();
+  const imported = await runProgram(['import', exported, '--delete-extra', '--yes', '--at', node.address]);
+  const left = (await client.call('Range', { key: '\0', range_end: '\0' })).kvs.map(({ key }) => key);
+  expect([imported.code, left], imported.stderr).toEqual([0, ['detached', 'leased']]);
 
   const file = join(folder, 'backup');
   await runProgram(['backup', 'save', file, '--at', node.address]);
@@ -315,8 +325,8 @@ it.each([
   const args = flags.length > 0 ? [...flags, `${await freePort()}`] : [];
   const nodeArgs = ['--import', `data:text/javascript,${report}`];
   const node = new NodePlace({ id: 1, port: await freePort(), directory: temporaryDirectory(), args, nodeArgs });
-  const program = node.spawn();
+  const running = node.spawn();
   await node.ready();
   await node.terminate();
-  expect(program.stderr.includes('http2')).toBe(loads);
+  expect(running.stderr.includes('http2')).toBe(loads);
 });
