@@ -48,6 +48,10 @@ export class Call {
   unsentBytes = 0;
   /** Is called when nothing waits for the client any more. */
   onDrain: (() => void) | undefined;
+  /** Whether the client has sent its last request, and all are handled. */
+  isInputOver = false;
+  /** Whether a stream has more to send without a further request. */
+  hasWork = (): boolean => false;
   /** Each is called when the call closes. */
   readonly closers = new Set<() => void>();
   readonly #memory: ClientMemory;
@@ -141,6 +145,11 @@ export class Call {
     if (this.isEnded) return;
     this.#ending = { error: error && statusOf(error) };
     this.#flush();
+  }
+
+  /** Ends a stream on which nothing more can happen. Patroni ignores a canceled watch, but notices its end. */
+  endIfIdle(): void {
+    if (this.isInputOver && !this.hasWork()) this.end();
   }
 
   #flush(): void {

@@ -3,8 +3,10 @@ import { type EtcdRequest, undeclared, wordsOf } from '../commands/etcd/requests
 import type { EtcdResult } from '../commands/etcd/results.js';
 import { Past } from '../commands/etcd/view.js';
 import { Failure } from '../commands/replies/reply.js';
-import type { Client } from '../executor/client.js';
+import { type Client, newClient } from '../executor/client.js';
 import { HISTORY_VERSION } from '../protocol/data-versions.js';
+import { storedRange } from '../protocol/databases.js';
+import { LOCAL_USER } from '../protocol/local-admin.js';
 import type { Node } from '../server/node.js';
 import { type Int64, idOf, textOf } from './messages.js';
 
@@ -15,11 +17,14 @@ export interface Executed {
   readonly after: number;
 }
 
+export const allKeys = storedRange(0);
+
 export class Cluster {
   readonly node: Node;
   #id: Int64 | undefined;
   #revision = 0;
   #revisionIndex = -1;
+  #aboveFloor = 0;
 
   constructor(node: Node) {
     this.node = node;
@@ -44,6 +49,20 @@ export class Cluster {
   view(): Past {
     const { replica, executor } = this.node;
     return new Past(replica.store, executor.limits.history, this.revision, replica.store.logTime);
+  }
+
+  /** Whether a history begins at the newest revision. It may be asked only within a read, like `view`. */
+  get isAtFloor(): boolean {
+    const { revision } = this;
+    if (revision !== this.#aboveFloor && this.view().floorOf(allKeys) >= revision) return true;
+    this.#aboveFloor = revision;
+    return false;
+  }
+
+  /** Takes a revision, with a request that changes nothing. */
+  async advance(): Promise<void> {
+    const client = newClient(0, this.node.replica.address, 0, 'line', { user: LOCAL_USER, isProved: true });
+    await this.node.executor.dispatcher.executeCall(client, { program: { parts: [], etcd: ['renew', []] } });
   }
 
   monitor(client: Client, request: EtcdRequest): void {

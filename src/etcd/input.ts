@@ -134,11 +134,12 @@ export class Input {
     if (!this.#isWorking) void this.#work(() => this.#serveTurn(lease));
   }
 
-  /** The client has sent its last request. A watch goes on. */
+  /** The client has sent its last request. */
   endInput(): void {
     this.#isInputOver = true;
     if (!this.#hasRequest && !this.#method.open) this.call.end(malformed('internal', new Error('it has no message')));
-    else if (!this.#isWorking && this.#method.open && !this.#method.isOpen) this.call.end();
+    this.call.isInputOver = !this.#isWorking;
+    if (this.#method.open) this.call.endIfIdle();
   }
 
   async #answer(request: never): Promise<void> {

@@ -15,6 +15,8 @@ import { type Gathered, gather, type Scan } from './gather.js';
 import { encode, keyValueMessage, nested, type Pieces, type RangeRequest, type RequestOp, types } from './messages.js';
 import { operationOf, rangeOperation } from './operations.js';
 
+const atFloor = new Error('a history begins at the newest revision');
+
 /** Throws unless the client may read a range. */
 export function checkRead({ node }: Cluster, client: Client, range: StoredRange): void {
   const denial = denialOfRead(node.replica.users.permissionsOf(client.identity), range);
@@ -49,12 +51,24 @@ function* scanRange(cluster: Cluster, client: Client, request: Range): Scan {
   return { piece: encode(types.RangeResponse, { header, kvs, more: scan.hasMore, count: scan.count }) };
 }
 
+/**
+ * Clients watch from the revision of a reply, which they cannot if a history begins there, as after its declaration.
+ * Such a range is read again one revision later.
+ */
 export function range(cluster: Cluster, call: Call, client: Client, request: RangeRequest): Promise<Gathered> {
   const operation = rangeOperation(request);
+  const scan = (): Scan => scanRange(cluster, client, operation);
+  const scanAboveFloor = (): Scan => {
+    if (cluster.isAtFloor) throw atFloor;
+    return scan();
+  };
   cluster.monitor(client, operation);
-  return gather(cluster.node, call, request.serializable ? 'none' : 'writes', () =>
-    scanRange(cluster, client, operation),
-  );
+  if (request.serializable) return gather(cluster.node, call, 'none', scan);
+  return gather(cluster.node, call, 'writes', scanAboveFloor).catch(async (error) => {
+    if (error !== atFloor) throw error;
+    await cluster.advance();
+    return gather(cluster.node, call, 'writes', scan);
+  });
 }
 
 const responseFields = {

@@ -72,7 +72,7 @@ export class Past implements View {
     let floor = 0;
     for (const [reader] of this.partsOf(range)) {
       floor = Math.max(floor, reader.floor);
-      for (let gap = reader.gapAfter(floor); gap; gap = reader.gapAfter(floor)) floor = gap.next;
+      for (let gap = reader.gapAfter(floor); gap; gap = reader.gapAfter(gap.next)) floor = gap.next - 1;
     }
     return floor;
   }

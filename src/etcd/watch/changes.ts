@@ -3,8 +3,8 @@ import { stepBytes } from '../../commands/etcd/range-scan.js';
 import { compacted, contains, isPoint } from '../../commands/etcd/requests.js';
 import type { Past } from '../../commands/etcd/view.js';
 import type { HistoryReader, Place, StoredRange } from '../../commands/history/reader.js';
-import { clientKey, storedRange } from '../../protocol/databases.js';
-import type { Cluster } from '../cluster.js';
+import { clientKey } from '../../protocol/databases.js';
+import { allKeys, type Cluster } from '../cluster.js';
 import type { Scan } from '../gather.js';
 import { historiesOf } from '../kv.js';
 import { bytesOf, encode, keyValueMessage, types } from '../messages.js';
@@ -63,8 +63,6 @@ export interface ChangeSlice {
   readonly changes: readonly Change[];
   readonly end: number;
 }
-
-export const allKeys = storedRange(0);
 
 /** A range with few versions is read by key, so its watcher need not pass the changes of all other keys. */
 function placesOf(reader: HistoryReader, range: StoredRange, after: number, isShared: boolean): Iterable<Place> {

@@ -49,6 +49,7 @@ export class WatchStream {
     this.call = call;
     this.#onReady = () => onReady(this);
     call.onDrain = this.#onReady;
+    call.hasWork = () => this.watchers.size > 0;
   }
 
   /**

@@ -17,7 +17,7 @@ import type { Slice } from '../../executor/slice.js';
 import { forgetCost, takeDeferredCost } from '../../lua/deferred-cost.js';
 import type { Auth } from '../auth.js';
 import type { Call } from '../call.js';
-import type { Cluster } from '../cluster.js';
+import { allKeys, type Cluster } from '../cluster.js';
 import { reasonOf, statusOf, tooManyRequests } from '../errors.js';
 import { gatherLong } from '../gather.js';
 import { checkRead, historiesOf } from '../kv.js';
@@ -32,7 +32,7 @@ import {
   type WatchRequest,
 } from '../messages.js';
 import { rangeOf } from '../operations.js';
-import { allKeys, type Change, type ChangeSlice, scanRevision, sliceOf } from './changes.js';
+import { type Change, type ChangeSlice, scanRevision, sliceOf } from './changes.js';
 import { type Group, RangeIndex } from './range-index.js';
 import { type Watcher, WatchStream, weightOf } from './stream.js';
 
@@ -154,6 +154,7 @@ export class Watches {
   #cancel(watcher: Watcher, fields: object, revision = this.#cluster.revision): void {
     this.#remove(watcher);
     watcher.stream.notify(revision, { watch_id: watcher.id, canceled: true, ...fields });
+    watcher.stream.call.endIfIdle();
   }
 
   /** Ends a watcher with the first revision from which it could begin again. */

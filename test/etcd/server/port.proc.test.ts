@@ -188,8 +188,11 @@ it('refuses a write whose reply is too long for the gateway, before it has an ef
   });
 });
 
-it('frees a watch of the gateway when its client leaves', async () => {
+it('ends a watch of the gateway that is canceled, and frees one whose client leaves', async () => {
   const { url, runtime, idle } = await started();
+  const body = '{"create_request":{"key":"YQ==","start_revision":1}}';
+  const lines = (await (await fetch(`${url}/v3/watch`, { method: 'POST', body })).text()).trim().split('\n');
+  expect(lines.map((line) => JSON.parse(line).result)).toMatchObject([{ created: true }, { canceled: true }]);
   const controller = new AbortController();
   await fetch(`${url}/v3/watch`, {
     method: 'POST',
@@ -300,6 +303,10 @@ it('keeps leased keys from exports and --delete-extra, and refuses watches acros
   const again = new GrpcClient(`http://127.0.0.1:${etcdPort}`);
   const { kvs, header: newest } = await again.call('Range', { key: 'leased' });
   expect(kvs).toMatchObject([{ lease: 1 }]);
+  const resumed = await again.watch({ key: 'lost', start_revision: newest.revision });
+  await again.call('Put', { key: 'lost' });
+  await until('the event', hangMs, () => resumed.responses.length > 1);
+  expect(resumed.responses[1]!.events).toHaveLength(1);
   for (const start_revision of [header.revision, lost.header.revision + 1]) {
     const { responses } = await again.watch({ key: 'lost', start_revision });
     await until('the watch has ended', hangMs, () => responses.length > 1);

@@ -220,3 +220,13 @@ it('lets a stream that needs a leader wait for a failover', async () => {
   await cluster.sleep(20);
   expect((await watch(all)).responses).toMatchObject([{ created: true, canceled: false }]);
 });
+
+it('watches from the revision of a range that directly follows a declaration', async () => {
+  const { cluster, call, watch, request, putAll } = await scene();
+  await request({ action: 'add', prefix: btoa('i/') });
+  const { header } = await call('Range', { key: 'i/a' });
+  const { responses } = await watch({ key: 'i/a', start_revision: header.revision });
+  await putAll(['i/a']);
+  await cluster.until(() => responses.length > 1);
+  expect(responses[1]).toMatchObject({ canceled: false, events: [{ kv: { key: 'i/a' } }] });
+});
