@@ -1,10 +1,25 @@
 /** One short sequence for the gate. differential.long.test.ts has the others. */
-import { it, onTestFinished } from 'vitest';
-import { Pair } from './pair.js';
+import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { Pair, revisionOf } from './pair.js';
 import { runSequence } from './sequence.js';
 
-it('answers a random sequence as etcd 3.5 does', async () => {
-  const pair = await Pair.start();
-  onTestFinished(() => pair.stop());
-  await runSequence(pair, 0, 600);
+let pair: Pair;
+
+beforeAll(async () => {
+  pair = await Pair.start();
+  return () => pair.stop();
 });
+
+it('watches from the revision of its first read, as Patroni does', async () => {
+  await pair.both(async (side) => {
+    const start_revision = `${revisionOf(await side.send({ call: 'KV/Range', body: { key: 'a' } }))}`;
+    const stream = side.client().stream('Watch/Watch');
+    onTestFinished(stream.close);
+    stream.write({ create_request: side.resolve({ key: 'a', start_revision }) });
+    await stream.next();
+    await side.send({ call: 'KV/Put', body: { key: 'a' } });
+    expect(await stream.next()).toMatchObject({ canceled: false, events: [{ kv: { version: '1' } }] });
+  });
+});
+
+it('answers a random sequence as etcd 3.5 does', () => runSequence(pair, 0, 600));
