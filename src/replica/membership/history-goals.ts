@@ -66,7 +66,8 @@ export function historyGoal(cluster: Cluster, request: HistoryRequest): Goal {
       if (request.before > revision) return refuseGoal(`this cluster has only reached revision ${revision}`);
       return old.minFloor >= request.before ? goalReached : step('trimmed', { ...old, minFloor: request.before });
     }
-    const { keepMs = 0, maxBytes = 0 } = request;
+    // A program that declares its prefix at each start must not reset the limits, which could erase versions.
+    const { keepMs = old?.keepMs ?? 0, maxBytes = old?.maxBytes ?? 0 } = request;
     if (old)
       return old.keepMs === keepMs && old.maxBytes === maxBytes
         ? goalReached

@@ -190,6 +190,7 @@ describe('declarations', () => {
       const db = cluster.db({ database: 2, nodes: cluster.nodes.filter((node) => node !== leader) });
       const { history } = db.space('app/');
       await history.add('', { keepMs: 3_600_000, maxBytes: 1 << 24 });
+      await history.add('');
       const declared = { database: 2, prefix: 'app/', keepMs: 3_600_000, maxBytes: 1 << 24, oldestDate: undefined };
       expect(await history.prefixes()).toMatchObject([declared]);
       const first = await write(db, { 'app/a': '1' });
