@@ -12,7 +12,7 @@ export const ROUNDS = 5;
 /** A rate is too noisy to compare if the range of its rounds exceeds this share of their median. */
 export const MAX_SPREAD = 0.5;
 /** A noisy measurement takes up to this many times its planned turns. */
-const MAX_PASSES = 4;
+export const MAX_PASSES = 4;
 
 export interface Turn {
   readonly opsPerSecond: number;
@@ -28,7 +28,7 @@ export const rateOf = (turns: readonly Turn[]): number =>
  */
 export async function measureRounds<T extends Turn>(
   candidates: readonly (() => Promise<T>)[],
-  turnsPerRound: number,
+  { turnsPerRound, maxPasses }: { readonly turnsPerRound: number; readonly maxPasses: number },
   onRound: (rates: number[], round: number) => void,
 ): Promise<T[][][]> {
   const turns: T[][] = candidates.map(() => []);
@@ -44,6 +44,6 @@ export async function measureRounds<T extends Turn>(
     const rounds = turns.map((own) =>
       Array.from({ length: ROUNDS }, (_, n) => own.slice(n * length, (n + 1) * length)),
     );
-    if (round === ROUNDS * MAX_PASSES || rounds.every((own) => spread(own.map(rateOf)) <= MAX_SPREAD)) return rounds;
+    if (round === ROUNDS * maxPasses || rounds.every((own) => spread(own.map(rateOf)) <= MAX_SPREAD)) return rounds;
   }
 }

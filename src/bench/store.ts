@@ -31,7 +31,7 @@ import { formatBytes, MIB } from '../base/sizes.js';
 import { HEAP_LIMIT_BYTES } from '../store/resident.js';
 import { machine } from './machine.js';
 import { ProgressBar } from './progress-bar.js';
-import { measureRounds, ROUNDS, rateOf, type Turn } from './rounds.js';
+import { MAX_PASSES, measureRounds, ROUNDS, rateOf, type Turn } from './rounds.js';
 import { formatCompact, median, progress, spread } from './statistics.js';
 import type { CheckResult, FillResult, Measurement, Request, StoreKind } from './store-child.js';
 import { nodeStores, nodeWorkOf, onNodes } from './store-nodes.js';
@@ -220,6 +220,12 @@ async function check(workers: readonly Worker[], plan: Plan): Promise<void> {
   }
 }
 
+/** Rounds shorter than a turn are for a quick look. They are always noisy, and are not prolonged. */
+const roundsOf = ({ seconds }: Plan, turnsPerRound: number) => ({
+  turnsPerRound,
+  maxPasses: seconds < TURN_SECONDS ? 1 : MAX_PASSES,
+});
+
 async function measureRow(workers: readonly Worker[], operation: BenchOperation, batch: number, plan: Plan) {
   await askAll(workers, { type: 'prepare', operation, batch });
   const turns = Math.ceil(plan.seconds / TURN_SECONDS);
@@ -227,7 +233,7 @@ async function measureRow(workers: readonly Worker[], operation: BenchOperation,
   for (const worker of workers) await worker.ask({ ...request, seconds: plan.seconds });
   plan.onRound?.(1);
   const candidates = workers.map((worker) => () => worker.ask<Measurement>(request));
-  return measureRounds(candidates, turns, reporter(`${operation} in batches of ${batch}`, 1, plan));
+  return measureRounds(candidates, roundsOf(plan, turns), reporter(`${operation} in batches of ${batch}`, 1, plan));
 }
 
 async function measureNodes(plan: Plan): Promise<NodeRow[]> {
@@ -240,7 +246,7 @@ async function measureNodes(plan: Plan): Promise<NodeRow[]> {
       plan.onRound?.(NODE_ROUND_FACTOR);
     }
     const title = `${work.op} on nodes, ${work.clients} clients with ${work.pipeline} in flight`;
-    const all = await measureRounds(candidates, 1, reporter(title, NODE_ROUND_FACTOR, plan));
+    const all = await measureRounds(candidates, roundsOf(plan, 1), reporter(title, NODE_ROUND_FACTOR, plan));
     rows.push(...all.map((rounds, i) => ({ store: nodeStores[i]!, ...work, ...rateIn(rounds) })));
   });
   return rows;

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import { measureRounds, rateOf } from '../../src/bench/rounds.js';
+import { MAX_PASSES, measureRounds, rateOf } from '../../src/bench/rounds.js';
 
 /** The rates of the rounds of a steady candidate and of another one, and the number of turns that each took. */
 async function measure(rateOfTurn: (turn: number) => number) {
   let turns = 0;
   const candidates = [async () => ({ opsPerSecond: 100 }), async () => ({ opsPerSecond: rateOfTurn(turns++) })];
-  const rounds = await measureRounds(candidates, 1, () => {});
+  const rounds = await measureRounds(candidates, { turnsPerRound: 1, maxPasses: MAX_PASSES }, () => {});
   return { turns, rates: rounds.map((own) => own.map(rateOf)) };
 }
 
