@@ -62,14 +62,14 @@ export class Auth {
     const { users } = replica;
     const [name = '', end] = token?.split('.') ?? [];
     const user = token ? users.find(Buffer.from(name, 'base64url').toString()) : undefined;
-    const endMs = token ? Number(end) : Number.POSITIVE_INFINITY;
-    if (token) {
-      // A user without a password has no secret to sign with, unless anybody may be that user.
-      const expected = user?.isOn && (user.isOpen || user.secrets.length > 0) ? this.#tokenOf(user, endMs) : '';
-      const [a, b] = [expected, token].map((text) => env.secrets.digest(Buffer.from(text)));
-      if (!env.secrets.equal(a!, b!)) throw invalidToken;
-    }
-    const identity = user ? { user: user.name, isProved: true } : identityOf(peer, users);
+    // A user without a password has no secret to sign with, unless anybody may be that user.
+    const expected = user?.isOn && (user.isOpen || user.secrets.length > 0) && this.#tokenOf(user, Number(end));
+    const digestOf = (text: string) => env.secrets.digest(Buffer.from(text));
+    const isValid = !!expected && env.secrets.equal(digestOf(expected), digestOf(token!));
+    // As in etcd, an open cluster ignores a header that is meant for a proxy.
+    if (token && !isValid && !users.isOpen) throw invalidToken;
+    const identity = isValid ? { user: user!.name, isProved: true } : identityOf(peer, users);
+    const endMs = isValid ? Number(end) : Number.POSITIVE_INFINITY;
     return { token, users: users.list, endMs, client: newClient(0, peer.remote, 0, 'line', identity) };
   }
 

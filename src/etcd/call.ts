@@ -16,8 +16,11 @@ import { lengthOf, type Pieces } from './messages.js';
 /** A client's connection. */
 export interface Peer extends Pick<Socket, 'remote' | 'encryption'> {
   calls: number;
+  /** The queued output that it has taken so far. */
+  readBytes: number;
   /** Whether the node has accepted the user of one of its calls. */
   isKnown: boolean;
+  destroy(): void;
 }
 
 /** The transport of one call. It ignores what comes after the call has closed. */
@@ -48,6 +51,8 @@ export class Call {
   unsentBytes = 0;
   /** Is called when nothing waits for the client any more. */
   onDrain: (() => void) | undefined;
+  /** Is called by `end`. */
+  onEnd: (() => void) | undefined;
   /** Whether the client has sent its last request, and all are handled. */
   isInputOver = false;
   /** Whether a stream has more to send without a further request. */
@@ -65,6 +70,7 @@ export class Call {
   #isWriting = false;
   #ending: { readonly error: Status | undefined } | undefined;
   #transferredBytes = 0;
+  #lastRead: { readonly own: number; readonly all: number } | undefined;
 
   constructor(wire: Wire, memory: ClientMemory, isStream: boolean) {
     this.wire = wire;
@@ -78,7 +84,7 @@ export class Call {
 
   /** The pool of a stream's output. A stream that is evicted loses nothing, because its client resumes it. */
   get streamPool(): Pool {
-    return this.#memory.pools.long_messages;
+    return this.#memory.pools.etcd_streams;
   }
 
   /** A lease for output. It ends with the call, unless `release` ends it earlier. */
@@ -86,8 +92,7 @@ export class Call {
     const holder: Holder = {
       isAwaited: () => this.#isWriting,
       transferredBytes: () => this.#transferredBytes,
-      isSubscriber: () => pool === this.streamPool,
-      evict: () => this.abort(),
+      evict: () => this.#evict(),
     };
     const lease = new Lease(pool, holder);
     this.#leases ??= new Set();
@@ -144,6 +149,7 @@ export class Call {
   end(error?: Failure): void {
     if (this.isEnded) return;
     this.#ending = { error: error && statusOf(error) };
+    this.onEnd?.();
     this.#flush();
   }
 
@@ -187,9 +193,30 @@ export class Call {
       this.#isWriting = false;
       this.unsentBytes -= bytes.length;
       this.#transferredBytes += bytes.length;
+      this.wire.peer.readBytes += bytes.length;
       this.#flush();
       if (!this.#isWriting && !this.isEnded) this.onDrain?.();
     });
+  }
+
+  /** Clients always read a reply, so the whole client is slow. Its other calls would take this one's place in turn. */
+  #evict(): void {
+    this.abort();
+    if (!this.#isStream) this.wire.peer.destroy();
+  }
+
+  /**
+   * To be called every second. While others wait for memory, it ends a stream that has read nothing since the last
+   * call, and its connection too if that has read nothing either.
+   */
+  evictIfStalled(): void {
+    const { peer } = this.wire;
+    const last = this.#lastRead;
+    const isAwaited = this.unsentBytes > uncountedBytes;
+    this.#lastRead = isAwaited ? { own: this.#transferredBytes, all: peer.readBytes } : undefined;
+    if (!isAwaited || last?.own !== this.#transferredBytes || this.streamPool.waiters === 0) return;
+    this.abort();
+    if (last.all === peer.readBytes) peer.destroy();
   }
 
   abort(): void {

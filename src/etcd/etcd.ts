@@ -64,6 +64,8 @@ export class Services implements EtcdPort {
     this.parts.members.tick();
     if (++this.#seconds % progressSeconds === 0) this.parts.watches.notifyProgress();
     this.#leaderlessSeconds = reachesLeader(this.node.replica) ? 0 : this.#leaderlessSeconds + 1;
+    // The pool alone would evict one stream at a time, and the next one that does not read would take its place.
+    for (const call of this.#streams) call.evictIfStalled();
     if (this.#lacksLeader) for (const call of this.#streams) if (call.wire.needsLeader) call.end(noLeader);
   }
 

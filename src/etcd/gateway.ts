@@ -1,6 +1,6 @@
 /**
- * etcd's JSON gateway over HTTP/1.1, which Patroni uses: `POST /v3/kv/put` and so on, `/version` and `/health`. A call
- * has one request, and a stream answers with a line for each response.
+ * etcd's JSON gateway over HTTP/1.1, which Patroni uses: `POST /v3/kv/put` and so on, `/version`, and probes of health.
+ * A call has one request, and a stream answers with a line for each response.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Code, refusal } from '../commands/etcd/requests.js';
@@ -115,7 +115,7 @@ export function serveJson(services: Services, request: IncomingMessage, response
   try {
     if (request.headers.origin !== undefined) throw fromPage;
     services.parts.auth.checkEncryption(peer);
-    if (path !== '/version' && path !== '/health' && (!method || request.method !== 'POST'))
+    if (!['/version', '/health', '/livez', '/readyz'].includes(path) && (!method || request.method !== 'POST'))
       throw unserved(`${request.method} ${path}`, 'notFound');
   } catch (error) {
     return void wire.end(statusOf(error as Failure));
@@ -131,9 +131,11 @@ export function serveJson(services: Services, request: IncomingMessage, response
     });
     readRequest(request, method, input);
   } else if (path === '/version') wire.end(undefined, lineOf({ etcdserver: etcdVersion, etcdcluster: '3.5.0' }));
+  else if (path === '/livez') wire.end(undefined, Buffer.from('ok\n'));
   else
     void services.isHealthy().then((isHealthy) => {
       response.statusCode = isHealthy ? 200 : 503;
-      wire.end(undefined, lineOf({ health: `${isHealthy}`, reason: isHealthy ? '' : 'RAFT NO LEADER' }));
+      const health = { health: `${isHealthy}`, reason: isHealthy ? '' : 'RAFT NO LEADER' };
+      wire.end(undefined, path === '/readyz' && isHealthy ? Buffer.from('ok\n') : lineOf(health));
     });
 }

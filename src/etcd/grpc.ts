@@ -11,7 +11,7 @@ import { lengthOf, type Pieces } from './messages.js';
 import { methods } from './methods.js';
 
 const PREFIX_BYTES = 5;
-const methodsByPath = new Map(methods.map((method) => [`/etcdserverpb.${method.service}/${method.name}`, method]));
+const methodsByPath = new Map(methods.map((method) => [`/${method.service}/${method.name}`, method]));
 
 const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' };
 const withTrailers = { waitForTrailers: true, sendDate: false };
@@ -19,6 +19,9 @@ const okTrailers = { 'grpc-status': '0' };
 const compressed = refusal('unimplemented', 'compressed requests are not served; turn compression off in the client');
 const cutShort = refusal('internal', 'the request ends within a message');
 const ignore = (): void => {};
+
+/** Node.js throws if such a stream is written to. */
+const isOver = ({ destroyed, closed }: ServerHttp2Stream): boolean => destroyed || closed;
 
 const percentEncoded = (text: string): string =>
   text.replace(/[^ -$&-~]/g, (char) => `%${(char.charCodeAt(0) & 255).toString(16).padStart(2, '0').toUpperCase()}`);
@@ -56,12 +59,8 @@ class GrpcWire implements Wire {
     return [frame];
   }
 
-  get #isOver(): boolean {
-    return this.#stream.destroyed || this.#stream.closed;
-  }
-
   write(bytes: Uint8Array, done: () => void): void {
-    if (this.#isOver) return;
+    if (isOver(this.#stream)) return;
     if (!this.#stream.headersSent) this.#stream.respond(responseHeaders, withTrailers);
     this.#stream.write(bytes, done);
   }
@@ -69,7 +68,7 @@ class GrpcWire implements Wire {
   end(error: Status | undefined, lastBytes?: Uint8Array): void {
     const stream = this.#stream;
     const trailers = trailersOf(error);
-    if (this.#isOver) return;
+    if (isOver(this.#stream)) return;
     // A client that is still sending gets a reset after the status, so that the stream does not stay half open.
     const close = (): void => this.#timers.defer(() => stream.resume().close());
     if (!stream.headersSent && !lastBytes) {
@@ -161,7 +160,7 @@ export function serveGrpc(
   const wire = new GrpcWire(stream, headers, peer, services.node.env.timers);
   const method = methodsByPath.get(headers[':path']!);
   if (headers[':method'] !== 'POST' || !headers['content-type']?.startsWith('application/grpc')) {
-    if (!stream.destroyed) stream.respond({ ':status': 415 }, { endStream: true });
+    if (!isOver(stream)) stream.respond({ ':status': 415 }, { endStream: true });
   } else if (!method) wire.end(statusOf(unserved(headers[':path'] ?? '')));
   else {
     const input = services.begin(method, wire);

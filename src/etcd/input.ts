@@ -47,6 +47,7 @@ export class Input {
     this.#context = context;
     load.calls++;
     this.call.wire.peer.calls++;
+    this.call.onEnd = this.#releaseIfEnded;
     this.call.closers.add(() => {
       this.#setWaiting(0);
       if (!this.#isWorking) this.#release();
@@ -62,6 +63,14 @@ export class Input {
     this.call.wire.peer.calls--;
     this.#lease?.release();
   }
+
+  /** A client that does not read its response must not keep the memory of its request. */
+  readonly #releaseIfEnded = (): void => {
+    if (!this.call.isEnded || this.#isWorking) return;
+    this.#queue.length = 0;
+    this.#setWaiting(0);
+    this.#lease?.release();
+  };
 
   #setWaiting(bytes: number): void {
     this.#load.waitingBytes += bytes - this.#waitingBytes;
@@ -164,6 +173,7 @@ export class Input {
       this.call.end(this.#context.cluster.node.executor.internalErrors.toReply(error));
     }
     this.#isWorking = false;
+    this.#releaseIfEnded();
     if (this.call.isClosed) this.#release();
     else if (this.#isInputOver) this.endInput();
   }

@@ -1,17 +1,10 @@
 /** The service Lease. src/commands/etcd/leases.ts has what its requests do. */
-import {
-  allLeases,
-  attachedIn,
-  attachmentsOf,
-  findLease,
-  isAttached,
-  LEASE_BYTES,
-  leaseIn,
-} from '../commands/etcd/leases.js';
+import { allLeases, attachmentsOf, findLease, isAttached, leaseIn } from '../commands/etcd/leases.js';
 import { pointOf, refusal } from '../commands/etcd/requests.js';
 import type { StoredRange } from '../commands/history/reader.js';
 import type { Client } from '../executor/client.js';
 import { clientKey } from '../protocol/databases.js';
+import { attachedIn, LEASE_BYTES } from '../store/history.js';
 import type { Call } from './call.js';
 import type { Cluster } from './cluster.js';
 import { type Gathered, gather, type Scan } from './gather.js';

@@ -49,6 +49,7 @@ const fieldsByMessage = {
   AuthenticateRequest: 'name:string password:string',
   AuthenticateResponse: `${header} token:string`,
   AuthStatusResponse: `${header} enabled?`,
+  HealthCheckResponse: 'status:int32',
 };
 const valuesByEnum = {
   EventType: 'PUT DELETE',

@@ -39,7 +39,15 @@ export interface Method {
 
 function method(names: string, request: Type, response: Type, rest: Partial<Method>): Method {
   const [service, name, ...paths] = names.split(' ') as [string, string, ...string[]];
-  return { service, name, paths, request, response, isOpen: false, ...rest };
+  return {
+    service: service.includes('.') ? service : `etcdserverpb.${service}`,
+    name,
+    paths,
+    request,
+    response,
+    isOpen: false,
+    ...rest,
+  };
 }
 const unary = (names: string, request: Type, response: Type, answer: Method['answer'] & {}, isOpen = false): Method =>
   method(names, request, response, { answer, isOpen });
@@ -50,6 +58,7 @@ const write = (name: string, path: string, field: string): Method => {
     execute(cluster, call, client, { [field]: message }),
   );
 };
+const serving = 1;
 const onlyHeader = ({ cluster }: Context): object => ({ header: cluster.header() });
 
 export const methods: readonly Method[] = [
@@ -104,6 +113,7 @@ export const methods: readonly Method[] = [
     true,
   ),
   unary('Maintenance Status maintenance/status', types.Empty, types.StatusResponse, ({ members }) => members.status()),
+  unary('grpc.health.v1.Health Check', types.Empty, types.HealthCheckResponse, () => ({ status: serving }), true),
   unary('Maintenance Alarm maintenance/alarm', types.Empty, types.Headed, onlyHeader),
   unary('Maintenance Defragment maintenance/defragment', types.Empty, types.Headed, onlyHeader),
   unary(

@@ -85,6 +85,8 @@ function txnOperation(
 
 function convert(request: RequestOp, max: number, total: { count: number }): Operation {
   const { request_range: range, request_put: put, request_delete_range: deletion, request_txn: txn } = request;
+  if ([range, put, deletion, txn].filter(Boolean).length > 1)
+    throw refusal('invalidArgument', 'an operation of a transaction has several requests');
   if (put) return putOperation(put);
   if (range) return rangeOperation(range);
   if (deletion) return ['delete', rangeIn(deletion), deletion.prev_kv ? Flag.previous : 0];

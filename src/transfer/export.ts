@@ -19,7 +19,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { pad4 } from '../base/format.js';
 import { stringAt } from '../commands/collections/large-strings.js';
-import { attachedIn, attachmentKey } from '../commands/etcd/leases.js';
 import { expiredCount, pendingCount } from '../commands/fields/deadlines.js';
 import { openHash } from '../commands/fields/hash.js';
 import { Keyspace, type Source } from '../commands/keyspace.js';
@@ -36,6 +35,7 @@ import { isLiveKey, recordsIn, type StoredRecord } from '../replica/backup/recor
 import { settingsIn } from '../replica/settings.js';
 import { Kind, ValueType } from '../store/collections.js';
 import { isNodeInterpreted, SETTINGS_KEY } from '../store/config.js';
+import { attachedIn, attachmentMark } from '../store/history.js';
 import { SnapshotEntry } from '../store/snapshot.js';
 import { CliError, printNotice } from '../terminal/report.js';
 import { type ExportedKey, type ExportFilter, type ExportFormat, jsonFormat, RdbFormat } from './export-formats.js';
@@ -48,7 +48,7 @@ import { interruptible, pluralize, print, withProgress } from './streams.js';
 const maxDateMs = 8.64e15;
 const printBatchBytes = 64 * 1024;
 const positionKey = Buffer.from(POSITION_KEY);
-const attachmentPrefix = Buffer.from(attachmentKey('', ''), 'latin1');
+const attachmentPrefix = Buffer.from(attachmentMark, 'latin1');
 
 /** The download from a node, or a stored backup. */
 export interface ExportSource extends Backup {

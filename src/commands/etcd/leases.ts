@@ -7,7 +7,16 @@
  * - A lease lives until the leader ends it, whatever its deadline. So no client sees it expire and come back.
  * - All keys of a lease are deleted in one revision. A lease that has ended gets no further keys.
  */
-import { be64, be64At, ETCD_ID, KEY_HEAD_BYTES, refreshKey, spaceOf } from '../../store/history.js';
+import {
+  attachedIn,
+  attachmentMark,
+  be64,
+  be64At,
+  ETCD_ID,
+  LEASE_BYTES,
+  refreshKey,
+  spaceOf,
+} from '../../store/history.js';
 import type { Allowed } from '../context.js';
 import type { StoredRange } from '../history/reader.js';
 import { endOf } from '../listing/scan.js';
@@ -17,11 +26,10 @@ import type { Past } from './view.js';
 /** The change of one record. `null` deletes it. */
 export type Write = readonly [key: string, value: string | null, isLeased?: boolean];
 
-export const LEASE_BYTES = 8;
 const rangeOf = (prefix: string): StoredRange => [prefix, endOf(prefix)];
 
 export const leaseKey = (lease: string): string => spaceOf(ETCD_ID, 'l') + lease;
-export const attachmentKey = (lease: string, key: string): string => spaceOf(ETCD_ID, 'a') + lease + key;
+export const attachmentKey = (lease: string, key: string): string => attachmentMark + lease + key;
 const deadlineKey = (deadline: number, lease: string): string => spaceOf(ETCD_ID, 'd') + be64(deadline) + lease;
 /** Marks a lease that has ended, and whose keys are still to be deleted. */
 export const endedKey = (lease: string): string => spaceOf(ETCD_ID, 'e') + lease;
@@ -32,7 +40,6 @@ export const attachmentsOf = (lease: string): StoredRange => rangeOf(attachmentK
 export const dueAt = (logTime: number): StoredRange => [deadlineKey(0, ''), deadlineKey(logTime + 1, '')];
 /** The lease of a key of `allLeases`, `allEnded` or `dueAt`. */
 export const leaseIn = (key: string): string => key.slice(-LEASE_BYTES);
-export const attachedIn = (attachment: string): string => attachment.slice(KEY_HEAD_BYTES + LEASE_BYTES);
 
 export const leaseNotFound = refusal('notFound', 'etcdserver: requested lease not found');
 const leaseExists = refusal('failedPrecondition', 'etcdserver: lease already exists');

@@ -60,6 +60,7 @@ export class WatchStream {
     const { unsentBytes, streamPool, isEnded } = this.call;
     if (isEnded || unsentBytes >= maxUnsentBytes) return false;
     if (streamPool.hasSpace() || (unsentBytes === 0 && bytes <= uncountedBytes)) return true;
+    if (unsentBytes > 0) return false;
     if (!this.#awaitsMemory)
       void streamPool.space().then(() => {
         this.#awaitsMemory = false;

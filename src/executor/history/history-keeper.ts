@@ -4,7 +4,7 @@
  *
  * Invariant: the request that deletes a change also raises the floor to it.
  */
-import { LEASE_BYTES } from '../../commands/etcd/leases.js';
+
 import { HistoryReader } from '../../commands/history/reader.js';
 import { maxBytesOf } from '../../commands/history/summary.js';
 import type { Limits } from '../../commands/limits.js';
@@ -23,6 +23,7 @@ import {
   historyEnd,
   historyMark,
   idOf,
+  LEASE_BYTES,
   le64At,
   parseVersion,
   spaceOf,

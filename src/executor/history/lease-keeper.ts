@@ -2,8 +2,10 @@
  * The leader ends etcd's leases (src/commands/etcd/leases.ts) at the end of its rounds, each in one revision. A
  * thread deletes the keys of a lease that has too many for a round.
  *
- * Invariant: no lease ends within its TTL after the start of a term or the end of an outage, as in etcd. One record
- * says so for all of them, and it is written before any lease is examined.
+ * Invariants:
+ * - No lease ends within its TTL after the start of a term or the end of an outage, as in etcd. One record says so for
+ *   all of them, and it is written before any lease is examined.
+ * - A lease that falls due while the log stands still gets as much time again, in which its renewals can arrive.
  */
 import { bufferWrites } from '../../commands/etcd/evaluate.js';
 import {
@@ -52,6 +54,10 @@ export class LeaseKeeper {
   #isReleasing = false;
   /** The log time since which this node has served as the leader of a term. */
   #serving: { readonly term: number; readonly since: number } | undefined;
+  /** The log time at which the log was last seen to move or to be applied, and its applied index then. */
+  #progress = { logTime: 0, applied: 0 };
+  /** The last stall: until the log time `until`, leases end this much later. */
+  #delay = { ms: 0, until: 0 };
 
   constructor(executor: Dependencies) {
     this.#executor = executor;
@@ -79,8 +85,23 @@ export class LeaseKeeper {
 
   #servingSince(logTime: number): number {
     const { term } = this.#executor.replica.raft!;
-    if (this.#serving?.term !== term) this.#serving = { term, since: logTime };
+    if (this.#serving?.term !== term) {
+      this.#serving = { term, since: logTime };
+      this.#progress = { logTime, applied: 0 };
+      this.#delay = { ms: 0, until: 0 };
+    }
     return this.#serving.since;
+  }
+
+  /** The latest deadline that counts at this log time. */
+  #dueUntil(logTime: number): number {
+    const { store, raft } = this.#executor.replica;
+    const stalledMs = logTime - this.#progress.logTime;
+    if (stalledMs > 2 * checkIntervalMs && logTime + stalledMs > this.#delay.until)
+      this.#delay = { ms: 2 * stalledMs, until: logTime + stalledMs };
+    const { applied } = store;
+    if (applied !== this.#progress.applied || applied === raft!.lastIndex) this.#progress = { logTime, applied };
+    return logTime < this.#delay.until ? Math.max(0, logTime - this.#delay.ms) : logTime;
   }
 
   /** Called when the declarations may have changed. */
@@ -111,10 +132,10 @@ export class LeaseKeeper {
     const logTime = consensus.logTime.now(raft!.term);
     const isStale = refreshedAt(new Past(store, [], 0, 0)) < this.#servingSince(logTime);
     const { hasLeases } = this;
+    const due = dueAt(this.#dueUntil(logTime));
     forgetCost();
     this.#release();
-    this.#isDue =
-      hasLeases && freeSpace.accepted.deletionBytes > 0 && (isStale || this.#first(dueAt(logTime)) !== undefined);
+    this.#isDue = hasLeases && freeSpace.accepted.deletionBytes > 0 && (isStale || this.#first(due) !== undefined);
     if (this.#isDue) wake();
     return hasLeases;
   }
@@ -148,14 +169,15 @@ export class LeaseKeeper {
     if (!request((view) => (refreshedAt(view) < since ? [[refreshKey, be64(since)]] : []))) return;
     // The store in TypeScript has no threads.
     const maxBytes = store.kind === 'js' ? Number.POSITIVE_INFINITY : maxRoundBytes;
-    const dueKeys = store.keys(...dueAt(keyspace.logTime), leasesPerRound, 0);
+    const dueUntil = this.#dueUntil(keyspace.logTime);
+    const dueKeys = store.keys(...dueAt(dueUntil), leasesPerRound, 0);
     let hasProgress = false;
     for (const key of dueKeys) {
       if (slice.isOver) break;
       const writesOf = (view: Past): Write[] => {
         const lease = findLease(view, leaseIn(key));
         if (!lease) return [];
-        return lease.deadline > view.timeMs ? extend(lease, lease.deadline) : end(view, lease, maxBytes).writes;
+        return lease.deadline > dueUntil ? extend(lease, lease.deadline) : end(view, lease, maxBytes).writes;
       };
       if (request(writesOf)) hasProgress = true;
     }

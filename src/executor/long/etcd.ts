@@ -6,7 +6,7 @@
  * keys of a lease that has ended, which can only become fewer.
  */
 import { evaluate, eventOf, quartersOf } from '../../commands/etcd/evaluate.js';
-import { attachedIn, attachmentsOf, endedKey, leaseKey, type Write } from '../../commands/etcd/leases.js';
+import { attachmentsOf, endedKey, leaseKey, type Write } from '../../commands/etcd/leases.js';
 import {
   type EtcdProgram,
   type EtcdRequest,
@@ -24,7 +24,7 @@ import { mediumBytes } from '../../commands/replies/chunks.js';
 import { Failure } from '../../commands/replies/reply.js';
 import { type Budget, Overrun } from '../../lua/budget.js';
 import { paidBy } from '../../lua/deferred-cost.js';
-import { changeOverhead, compactionKey, refreshKey } from '../../store/history.js';
+import { attachedIn, changeOverhead, compactionKey, refreshKey } from '../../store/history.js';
 import type { Effect } from '../../store/rounds.js';
 import { logicalSize } from '../../store/store.js';
 import type { Attempt, AttemptResult, ReadScope } from './attempt.js';

@@ -103,6 +103,7 @@ export function clientPoolBytes(options: MemoryOptions) {
     // One client can hold up to 5 MiB of medium replies, so the pool must be larger than that.
     medium_replies: clampedMemoryShare(options, 1 / 64, 8, 64),
     replies: clampedMemoryShare(options, 1 / 20, 24, 128),
+    etcd_streams: clampedMemoryShare(options, 1 / 64, 8, 64),
   };
 }
 

@@ -3,6 +3,8 @@ import type { HistoryRequest } from '../../protocol/cluster.js';
 import { HISTORY_VERSION } from '../../protocol/data-versions.js';
 import { clientKey, storedKey } from '../../protocol/databases.js';
 import {
+  attachedIn,
+  attachmentMark,
   COUNTED_IDS,
   type Declaration,
   declarationsIn,
@@ -11,6 +13,7 @@ import {
   isUnder,
   MAX_DECLARED,
   overlapsCache,
+  spaceOf,
 } from '../../store/history.js';
 import type { Store } from '../../store/store.js';
 import { settingsIn } from '../settings.js';
@@ -47,6 +50,18 @@ function freeId(store: Store, lastId: number): number | undefined {
   return undefined;
 }
 
+function hasLeasedKey(store: Store, prefix: string): boolean {
+  const isLeased = (attachment: string): boolean => {
+    const key = attachedIn(attachment);
+    return isUnder(prefix, key) && store.revisionOf(key, 0) === store.revisionOf(attachment, 0);
+  };
+  for (let from = attachmentMark; ; ) {
+    const page = store.keys(from, spaceOf(ETCD_ID, 'b'), 1_000, 0);
+    if (page.length === 0 || page.some(isLeased)) return page.length > 0;
+    from = `${page.at(-1)}\0`;
+  }
+}
+
 export function historyGoal(cluster: Cluster, request: HistoryRequest): Goal {
   const { store } = cluster;
   const prefix = storedKey(request.database ?? 0, atob(request.prefix ?? ''));
@@ -59,7 +74,13 @@ export function historyGoal(cluster: Cluster, request: HistoryRequest): Goal {
       const history = formatDeclarations({ lastId: Math.max(lastId, next[0]?.id ?? 0), list: sorted });
       return { kind: 'step', next: members, log: `a history is ${log}`, settings: { history } };
     };
-    if (request.action === 'remove') return old ? step('removed') : goalReached;
+    if (request.action === 'remove') {
+      if (!old) return goalReached;
+      const remedy = 'stop their programs, or run: etcdctl lease revoke';
+      return hasLeasedKey(store, prefix)
+        ? refuseGoal(`keys of ${nameOf(prefix)} belong to leases of etcd's API, which need this history; ${remedy}`)
+        : step('removed');
+    }
     if (request.action === 'trim') {
       const { revision } = store.stats();
       if (!old) return refuseGoal(`no history is declared for ${nameOf(prefix)}; see: distributed history list`);

@@ -58,7 +58,7 @@ export class GrpcClient {
   }
 
   open(name: string, headers: object = {}): ClientHttp2Stream {
-    const path = `/etcdserverpb.${methodNamed(name)?.service ?? 'Maintenance'}/${name}`;
+    const path = `/${methodNamed(name)?.service ?? 'etcdserverpb.Maintenance'}/${name}`;
     const all = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', ...headers };
     return this.session.request(all).on('error', () => {});
   }

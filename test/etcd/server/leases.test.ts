@@ -125,15 +125,36 @@ it('REVERT neither deletes nor restores the keys of a lease', async () => {
   expect(keysOf(await call('Range', all))).toEqual(['h/alive']);
 });
 
-it('still ends a lease and its keys after their history was removed', async () => {
-  const { cluster, call, ask, request } = await scene();
-  await call('LeaseGrant', { ID: 1, TTL: 5 });
-  await call('Put', { key: 'h/a', lease: 1 });
-  await request({ action: 'remove' });
-  await cluster.sleep(3_000);
-  expect(await ask('EXISTS h/a')).toBe(1);
-  await cluster.sleep(3_000);
-  expect(await ask('DBSIZE')).toBe(0);
+it('keeps a history from being removed while a lease has one of its keys', async () => {
+  const { call, ask, request } = await scene();
+  await request({ action: 'add', prefix: btoa('i/') });
+  await call('LeaseGrant', { ID: 1, TTL: 600 });
+  for (const key of ['h/a', 'i/a']) await call('Put', { key, lease: 1 });
+  expect((await request({ action: 'remove' })).error).toMatch(/belong to leases of etcd's API/);
+  await ask('SET h/a detached');
+  expect(await request({ action: 'remove' })).toEqual({ done: true });
+  await call('LeaseRevoke', { ID: 1 });
+  expect(await ask('KEYS *')).toEqual(['h/a']);
+});
+
+it('keeps a lease whose renewals wait behind a backlog after a short stall, and ends a dead one', async () => {
+  const { cluster, call, client, clientOf } = await scene();
+  for (const ID of [1, 2]) await call('LeaseGrant', { ID, TTL: 3 });
+  await cluster.sleep(1_500);
+  for (const { disk } of cluster.nodes) disk.hold();
+  for (let i = 0; i < 12; i++)
+    clientOf(1)
+      .client.call('Put', { key: `h/${i}`, value: 'v'.repeat(1e6) })
+      .catch(() => {});
+  await cluster.sleep(100);
+  const seconds: number[] = [];
+  const stream = client.open('LeaseKeepAlive', { message: ({ TTL }) => seconds.push(TTL), end() {} });
+  for (let i = 0; i < 6; i++, await cluster.sleep(500)) stream.send({ ID: 1 });
+  for (const { disk } of cluster.nodes) disk.letGo();
+  await cluster.until(() => seconds.length === 6);
+  expect(seconds).toEqual(Array(6).fill(3));
+  await cluster.sleep(7_000);
+  expect(await call('LeaseLeases')).toMatchObject({ leases: [] });
 });
 
 it('renews the leases of a stream in shared requests, and answers in order', async () => {

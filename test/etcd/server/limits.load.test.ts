@@ -55,7 +55,6 @@ async function besideBystander(name: string, work: (client: GrpcClient) => Promi
       const written = await timed(bystander.call('Put', { key: 'bystander/n' })).catch((error: Error) => {
         expect(error.message).toMatch(/database space exceeded/);
       });
-      expect(await timed(bystander.call('LeaseKeepAlive', { ID }))).toMatchObject({ TTL: 10 });
       expect(await timed(bystander.call('Range', { key: 'bystander/lock' }))).toMatchObject({ count: 1 });
       expect(await timed(line.ask('GET bystander/lock'))).toBe('""');
       const last = () => watch.responses.at(-1)!;
@@ -64,11 +63,15 @@ async function besideBystander(name: string, work: (client: GrpcClient) => Promi
       if (last().canceled) watch = await bystander.watch({ key: 'bystander/n' });
     }
   }
+  async function renew(): Promise<void> {
+    for (; !isOver; await sleep(1_000))
+      expect(await timed(bystander.call('LeaseKeepAlive', { ID }))).toMatchObject({ TTL: 10 });
+  }
   const since = performance.now();
   const working = work(new GrpcClient(url)).finally(() => {
     isOver = true;
   });
-  await Promise.all([working, stand()]);
+  await Promise.all([working, stand(), renew()]);
   line.close();
   const figures = [performance.now() - since, longestMs, peakMiB()].map(Math.round);
   console.log(`${name}: took ${figures[0]} ms; a bystander waited at most ${figures[1]} ms; peak ${figures[2]} MiB`);
@@ -135,13 +138,13 @@ it('2,000 watchers and 300 ranges that are never read', () =>
     await stalled.connected;
     for (let i = 0; i < 2_000; i++)
       stalled.open('Watch').write(requestFrame('Watch', { create_request: prefix('wide') }));
+    const other = new GrpcClient(url, { settings: { initialWindowSize: 0 } });
     const quick = await client.watch(prefix('wide'));
     for (let i = 0; i < 100; i++) await client.call('Put', { key: `wide/${i}`, value: 'v'.repeat(200_000) });
     const request = requestFrame('Range', prefix('wide'));
-    const ranges = Array.from({ length: 300 }, () => read(stalled.open('Range').end(request), () => {}));
+    const ranges = Array.from({ length: 300 }, () => read(other.open('Range').end(request), () => {}));
     await Promise.race(ranges);
     await until('all events', hangMs, () => quick.responses.flatMap(({ events }) => events).length === 100);
-    stalled.session.destroy();
     expect((await client.send('Range', request)).code).toBe(0);
   }));
 

@@ -86,6 +86,39 @@ it('answers bad requests with a status, and goes on', async () => {
   await idle();
 });
 
+it('survives a request that is not gRPC, and that is reset before it is read', async () => {
+  const { url, etcdPort } = await started();
+  const frame = (type: number, flags: number, stream: number, ...body: number[]) => [
+    0,
+    0,
+    body.length,
+    type,
+    flags,
+    0,
+    0,
+    0,
+    stream,
+    ...body,
+  ];
+  // GET / of the authority `a`, and RST_STREAM without an error.
+  const frames = [frame(4, 0, 0), frame(1, 4, 1, 0x82, 0x86, 0x84, 1, 1, 0x61), frame(3, 0, 1, 0, 0, 0, 0)];
+  const socket = connect(etcdPort, '127.0.0.1').resume();
+  socket.end(Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), Buffer.from(frames.flat())]));
+  await once(socket, 'close');
+  expect(await new GrpcClient(url).call('Check')).toEqual({ status: 1 });
+  for (const path of ['livez', 'readyz']) expect(await (await fetch(`${url}/${path}`)).text()).toBe('ok\n');
+});
+
+it('frees the memory of a request whose client does not read the reply', async () => {
+  const { url, pools } = await started();
+  const value = 'v'.repeat(MIB);
+  await new GrpcClient(url).call('Put', { key: 'a', value });
+  const stalled = new GrpcClient(url);
+  for (let i = 0; i < 3; i++) stalled.open('Put').end(requestFrame('Put', { key: 'a', value, prev_kv: true }));
+  await until('the replies wait', hangMs, () => pools.medium_replies.bytes > 3 * MIB);
+  expect(pools.large_http_bodies.bytes).toBe(0);
+});
+
 it('takes 300 large puts at once within its pool, and short ones while uploads have stalled', async () => {
   const { url, pools, idle } = await started();
   const client = new GrpcClient(url);
@@ -160,6 +193,8 @@ it('lets no web page use the gateway, and refuses JSON that would be read as som
     '"sort_order":"DESC"',
     '"keys_only":"false"',
     '"range_end":[1]',
+    '"range_end":"YQ==YQ=="',
+    `"range_end":"${'\\"'.repeat(1_000_000)}`,
     '"limit":9223372036854775808',
   ])
     expect(await post(`${url}/v3/kv/range`, `{"key":"YQ==",${field}}`)).toMatchObject({
@@ -167,6 +202,10 @@ it('lets no web page use the gateway, and refuses JSON that would be read as som
       body: { code: 3 },
     });
   expect((await post(`${url}/v3/kv/range`, '{"key":"YQ=="}')).body).toEqual({ header: expect.anything() });
+  const both = '{"success":[{"request_range":{"key":"YQ=="},"request_put":{"key":"YQ=="}}]}';
+  expect(await post(`${url}/v3/kv/txn`, both)).toMatchObject({ status: 400 });
+  await post(`${url}/v3/kv/put`, '{"key":"Yg","value":"Zm9v\\nYg==\\n"}');
+  expect((await post(`${url}/v3/kv/range`, '{"key":"Yg=="}')).body).toMatchObject({ kvs: [{ value: btoa('foob') }] });
   expect((await post(`${url}/v3/lease/grant`, '{"ID":9007199254740993,"TTL":5}')).body).toMatchObject({
     ID: '9007199254740993',
   });

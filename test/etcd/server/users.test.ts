@@ -22,7 +22,8 @@ async function sceneWithUsers() {
 }
 
 it('tells a client with a password that an open cluster needs none', async () => {
-  const { call } = await scene();
+  const { call, clientOf } = await scene();
+  expect(await clientOf(2, 'Basic cHJveHk6eA==').call('Range', all)).toMatchObject({ count: 0 });
   await expect(call('Authenticate', { name: 'root', password: 'x' })).rejects.toThrow('authentication is not enabled');
 });
 

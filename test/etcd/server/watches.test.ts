@@ -52,13 +52,15 @@ it('evicts clients that do not read when they fill the pool, and serves one that
   for (let i = 0; i < 200; i++) stalled.push(await watch(all));
   for (const { stream } of stalled) stream.setPaused(true);
   const quick = await watch(all);
+  const since = cluster.now;
   let peak = 0;
   for (const key of numbered(5)) await putAll([key], 'v'.repeat(200_000));
   await cluster.until(() => {
     peak = Math.max(peak, pooledBytes());
     return quick.events().length === 5;
   });
-  expect(peak).toBeLessThan(18 * MIB);
+  expect(cluster.now - since).toBeLessThan(15_000);
+  expect(peak).toBeLessThan(9 * MIB);
   expect(stalled.some(({ ends }) => ends.length > 0)).toBe(true);
   expect(quick.ends).toEqual([]);
 });

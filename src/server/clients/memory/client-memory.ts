@@ -14,6 +14,7 @@
  *     long_replies        replies above `mediumBytes`                      ../output.ts
  *     medium_replies      shorter replies of the executor, from 128 KiB    ../output.ts
  *     replies             all other unread output                          ../output.ts, src/rest/watch.ts
+ *     etcd_streams        unread events of etcd's watches                  src/etcd/call.ts
  *
  * With one pool for each direction, a single slow transfer of 60 MiB would hold up every listing, watch and 20 kB
  * value. The store's heap, the log's cache and the peers' windows are not here: replication never waits for clients.

@@ -198,7 +198,7 @@ export class EtcdStream {
 export class EtcdClient {
   readonly cluster: SimCluster;
   readonly node: SimNode;
-  readonly peer = { remote: 'clients:2379', calls: 0, isKnown: false };
+  readonly peer = { remote: 'clients:2379', calls: 0, readBytes: 0, isKnown: false, destroy() {} };
   token: string | undefined;
   needsLeader = false;
   timeoutMs = 15_000;
