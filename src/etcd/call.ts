@@ -9,7 +9,7 @@ import { budgetedBytes } from '../commands/replies/chunks.js';
 import type { Failure } from '../commands/replies/reply.js';
 import type { Socket } from '../env/env.js';
 import type { ClientMemory } from '../server/clients/memory/client-memory.js';
-import { type Holder, Lease, type Pool } from '../server/clients/memory/pool.js';
+import { type Holder, Lease, maxStallMs, type Pool } from '../server/clients/memory/pool.js';
 import { type Status, statusOf, stopped } from './errors.js';
 import { lengthOf, type Pieces } from './messages.js';
 
@@ -70,7 +70,7 @@ export class Call {
   #isWriting = false;
   #ending: { readonly error: Status | undefined } | undefined;
   #transferredBytes = 0;
-  #lastRead: { readonly own: number; readonly all: number } | undefined;
+  #lastRead: { readonly own: number; readonly all: number; readonly stalledMs: number } | undefined;
 
   constructor(wire: Wire, memory: ClientMemory, isStream: boolean) {
     this.wire = wire;
@@ -91,7 +91,8 @@ export class Call {
   lease(pool: Pool): Lease {
     const holder: Holder = {
       isAwaited: () => this.#isWriting,
-      transferredBytes: () => this.#transferredBytes,
+      // The streams of a connection share its speed.
+      transferredBytes: () => (pool === this.streamPool ? this.wire.peer.readBytes : this.#transferredBytes),
       evict: () => this.#evict(),
     };
     const lease = new Lease(pool, holder);
@@ -199,24 +200,24 @@ export class Call {
     });
   }
 
-  /** Clients always read a reply, so the whole client is slow. Its other calls would take this one's place in turn. */
+  /** The whole client is slow, and its other calls would take this one's place in turn. */
   #evict(): void {
     this.abort();
-    if (!this.#isStream) this.wire.peer.destroy();
+    this.wire.peer.destroy();
   }
 
   /**
-   * To be called every second. While others wait for memory, it ends a stream that has read nothing since the last
-   * call, and its connection too if that has read nothing either.
+   * To be called every second. While others wait for memory, it closes a connection that has read nothing since the
+   * last call, and ends a stream that has read nothing for `maxStallMs`.
    */
   evictIfStalled(): void {
     const { peer } = this.wire;
     const last = this.#lastRead;
-    const isAwaited = this.unsentBytes > uncountedBytes;
-    this.#lastRead = isAwaited ? { own: this.#transferredBytes, all: peer.readBytes } : undefined;
-    if (!isAwaited || last?.own !== this.#transferredBytes || this.streamPool.waiters === 0) return;
-    this.abort();
-    if (last.all === peer.readBytes) peer.destroy();
+    const stalledMs = last?.own === this.#transferredBytes ? last.stalledMs + 1_000 : 0;
+    this.#lastRead = this.#isWriting ? { own: this.#transferredBytes, all: peer.readBytes, stalledMs } : undefined;
+    if (stalledMs === 0 || this.unsentBytes <= uncountedBytes || this.streamPool.waiters === 0) return;
+    if (last!.all === peer.readBytes) this.#evict();
+    else if (stalledMs >= maxStallMs) this.abort();
   }
 
   abort(): void {

@@ -5,15 +5,16 @@
  * Invariant: each step but the very first has reserved its memory. A message that outgrows a pool gives its memory
  * back, and begins again in the next one, so that no call waits for one pool while it holds another.
  */
+import { largeBuffer } from '../base/large-buffer.js';
 import { stepBytes } from '../commands/etcd/range-scan.js';
 import { replyTooLong } from '../commands/etcd/requests.js';
-import { budgetedBytes, mediumBytes } from '../commands/replies/chunks.js';
+import { budgetedBytes, chunkBytes, mediumBytes } from '../commands/replies/chunks.js';
 import type { Slice } from '../executor/slice.js';
 import { forgetCost, takeDeferredCost } from '../lua/deferred-cost.js';
 import type { Lease, Pool } from '../server/clients/memory/pool.js';
 import type { Node } from '../server/node.js';
 import { type Call, uncountedBytes } from './call.js';
-import type { Pieces } from './messages.js';
+import { lengthOf, type Pieces } from './messages.js';
 
 export interface Step {
   readonly piece: Uint8Array;
@@ -35,17 +36,29 @@ function advance(scan: Scan, slice: Slice): IteratorResult<Step, Step> {
   return next;
 }
 
+function joined(pieces: Pieces): Buffer {
+  const buffer = largeBuffer(lengthOf(pieces), Buffer.allocUnsafe);
+  let at = 0;
+  for (const piece of pieces) {
+    buffer.set(piece, at);
+    at += piece.length;
+  }
+  return buffer;
+}
+
 /** Resolves with undefined if the message exceeds `maxBytes`. */
 async function gatherIn({ executor }: Node, call: Call, scan: Scan, pool: Pool, maxBytes: number) {
   const lease = call.lease(pool);
   const pieces: Uint8Array[] = [];
+  // The allocator returns large buffers to the system, but would keep the peak of many short ones.
+  const unjoined: Uint8Array[] = [];
   let isComplete = false;
   try {
     for (let [bytes, heldBytes] = [0, 0]; bytes + heldBytes <= maxBytes; ) {
       await call.reserve(lease, bytes + heldBytes + stepBytes);
       const { done, value } = await executor.reading.again((_, slice) => advance(scan, slice));
-      // The library writes into a shared buffer, all of which a short piece would keep.
-      pieces.push(value.piece.length < budgetedBytes ? new Uint8Array(value.piece) : value.piece);
+      unjoined.push(value.piece);
+      if (done || lengthOf(unjoined) >= chunkBytes) pieces.push(joined(unjoined.splice(0)));
       bytes += value.piece.length;
       heldBytes = value.heldBytes ?? 0;
       if (!call.isClosed) lease.resize(bytes + heldBytes);

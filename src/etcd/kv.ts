@@ -40,6 +40,7 @@ function* scanRange(cluster: Cluster, client: Client, request: Range): Scan {
   const first = revision > 0 ? newest.checkedAt(revision, range) : newest;
   const scan = new RangeScan(request);
   let kvs = scan.step(first).map(keyValueMessage);
+  if (scan.count === 0) newest.checkHistory(range);
   const histories = scan.isDone ? '' : historiesOf(cluster, range);
   while (!scan.isDone) {
     yield { piece: encode(types.RangeResponse, { kvs }), heldBytes: scan.heldBytes };

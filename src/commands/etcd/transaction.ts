@@ -115,6 +115,7 @@ export class Transaction implements View {
       if (found && !passes(found)) return false;
       if (found) isEmpty = false;
     }
+    if (isEmpty) this.#view.checkHistory(range);
     return !isEmpty || (field !== 'value' && passes(absent));
   }
 
@@ -135,6 +136,7 @@ export class Transaction implements View {
       if (keys.length > 0) chunks.push(this.#chunkOf(keys));
       this.#caller.checkReply(this.#replyBytes + scan.heldBytes);
     }
+    if (scan.count === 0) this.#view.checkHistory(range);
     return [Number(this.hasWritten), chunks, scan.count, Number(scan.hasMore)];
   }
 

@@ -11,9 +11,9 @@ import {
   MAX_RECORDED_KEY_BYTES,
 } from '../../store/history.js';
 import { HistoryReader, type StoredRange, scan } from '../history/reader.js';
-import { rangeOfPrefix } from '../history/scope.js';
+import { rangeOfPrefix, shownKey } from '../history/scope.js';
 import type { Item, Keyspace, Source } from '../keyspace.js';
-import { compacted, futureRevision, isPoint } from './requests.js';
+import { compacted, futureRevision, isPoint, undeclared } from './requests.js';
 
 export interface KeyValue extends Pick<KeyState, 'value' | 'creation' | 'revision' | 'version'> {
   readonly key: string;
@@ -60,6 +60,12 @@ export class Past implements View {
 
   get hasHistory(): boolean {
     return this.#declared.some(({ prefix }) => databaseOf(prefix) === 0);
+  }
+
+  /** Throws if a range has keys but no history, because they would seem to be absent. */
+  checkHistory(range: StoredRange): void {
+    const [key] = range[0] < range[1] && this.partsOf(range).length === 0 ? this.records(range, 1) : [];
+    if (key !== undefined) throw undeclared(shownKey(key));
   }
 
   get compaction(): number {

@@ -13,6 +13,7 @@ import { forgetCost } from '../../lua/deferred-cost.js';
 import { clientKey, databaseOf } from '../../protocol/databases.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import {
+  attachmentMark,
   be64At,
   changeKey,
   compactionKey,
@@ -190,16 +191,25 @@ export class HistoryKeeper {
       deletions.readBytes += value.length;
       const isOld = keepMs !== 0 && le64At(value, 16) + keepMs <= logTime;
       if (revision > floor && bytes <= targetBytes && !isOld) break;
-      const { before } = parseVersion(value);
-      const leaseKey = before && reader.leaseKeyOf(key, before);
-      if (!(leaseKey ? deletions.add(...keys, leaseKey) : deletions.add(...keys))) break;
-      if (leaseKey) bytes -= logicalSize(leaseKey.length, LEASE_BYTES);
+      const leaseKeys = this.#leaseKeysOf(reader, key, value);
+      if (!deletions.add(...keys, ...leaseKeys)) break;
+      if (leaseKeys[0]) bytes -= logicalSize(leaseKeys[0].length, LEASE_BYTES);
       bytes -= logicalSize(keys[0].length, 0) + logicalSize(keys[1].length, value.length);
       floor = Math.max(floor, revision);
       lastFloor = formatFloor(revision, le64At(value, 8));
     }
     this.#trimmedBytes.set(id, bytes);
     if (lastFloor) deletions.addFloor(id, lastFloor);
+  }
+
+  /** The records of a replaced state's lease of etcd's API: its id, and an attachment that is out of date. */
+  #leaseKeysOf(reader: HistoryReader, key: string, version: string): string[] {
+    const { store } = this.#executor.replica;
+    const { before } = parseVersion(version);
+    const leaseKey = before && reader.leaseKeyOf(key, before);
+    if (!leaseKey) return [];
+    const attachment = attachmentMark + store.read(leaseKey, 0)!.value + key;
+    return store.revisionOf(attachment, 0) === before.revision ? [leaseKey, attachment] : [leaseKey];
   }
 
   /** Called when the declarations may have changed. */

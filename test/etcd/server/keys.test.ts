@@ -44,6 +44,13 @@ it('leaves out collections, locks and keys without a history, and overwrites non
   expect(await call('Range', everything)).toMatchObject({ count: 1, kvs: [{ key: 'h/text' }] });
   expect(await call('Range', { ...everything, count_only: true })).toMatchObject({ count: 1 });
   await expect(call('Put', { key: 'h/hash' })).rejects.toThrow(/holds a collection/);
+  for (const [name, request] of [
+    ['Range', { key: 'other' }],
+    ['DeleteRange', { key: 'o', range_end: 'p' }],
+    ['Txn', { compare: [{ key: 'other' }] }],
+  ] as const)
+    await expect(call(name, request)).rejects.toThrow(/"other" has none/);
+  expect(await call('Range', { key: 'health' })).toMatchObject({ count: 0 });
   await expect(call('Put', { key: 'other' })).rejects.toThrow(/"other" has none; run: distributed history add/);
   await expect(call('Put', { key: 'h/'.padEnd(16_385, 'k') })).rejects.toThrow(/at most 16384 bytes/);
   expect(await call('DeleteRange', everything)).toMatchObject({ deleted: 1 });

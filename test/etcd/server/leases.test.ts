@@ -1,6 +1,13 @@
 /** etcd's leases: their end, outages, and our other tools. */
 import { expect, it } from 'vitest';
-import { historyEnd, historyMark, KEY_HEAD_BYTES } from '../../../src/store/history.js';
+import {
+  attachedIn,
+  attachmentMark,
+  historyEnd,
+  historyMark,
+  KEY_HEAD_BYTES,
+  spaceOf,
+} from '../../../src/store/history.js';
 import type { Response } from '../../../tools/sim/workloads/etcd/client.js';
 import { change } from '../../support/sim-clusters.js';
 import { all, keysOf, numbered, scene } from './scene.js';
@@ -98,6 +105,18 @@ it('leaves no record behind once leases have ended and their history is compacte
     .replica.store.keys(historyMark, historyEnd, 100, 0)
     .map((key) => key[KEY_HEAD_BYTES - 1]);
   expect(letters).toEqual(['r', 'x', 'f', 't']);
+});
+
+it('forgets the keys that another interface has deleted from a living lease, with their history', async () => {
+  const { cluster, call, putAll, nodeOf, revision, ask } = await scene();
+  await call('LeaseGrant', { ID: 1, TTL: 600 });
+  await putAll(['h/gone', 'h/again'], 'v', { lease: 1 });
+  await ask('DEL h/gone h/again');
+  await putAll(['h/again'], 'v', { lease: 1 });
+  await call('Compact', { revision: await revision() });
+  await cluster.sleep(3_000);
+  const records = nodeOf(1).replica.store.keys(attachmentMark, spaceOf(0, 'b'), 100, 0);
+  expect(records.map(attachedIn)).toEqual(['h/again']);
 });
 
 it('shows the lease of an old version', async () => {

@@ -92,7 +92,10 @@ async function putAll(client: GrpcClient, name: string, count: number, rest: obj
 }
 
 it('a range and a deletion of a million keys', async () => {
-  await besideBystander('writing a million keys', (client) => putAll(client, 'many', 1_000_000));
+  const line = await cluster.node(nodeId).connect();
+  for (let n = 0; n < 1_000_000; n += 1_000)
+    await line.ask(`MSET ${Array.from({ length: 1_000 }, (_, i) => `many/${n + i} v`).join(' ')}`);
+  line.close();
   await besideBystander('four ranges of a million keys', async (client) => {
     const request = requestFrame('Range', prefix('many'));
     const replies = await Promise.all([0, 1, 2, 3].map(() => client.send('Range', request)));

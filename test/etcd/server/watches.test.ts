@@ -43,13 +43,18 @@ it('ends a watcher that has fallen behind the history with the revision at which
   await cluster.until(() => again.events().at(-1)?.kv.version === 100);
 });
 
-it('evicts clients that do not read when they fill the pool, and serves one that does', async () => {
-  const { cluster, putAll, watch, pooledBytes } = await scene(
+it.each([
+  ['connections', 200],
+  ['streams of a busy connection', 30],
+])('evicts %s that do not read when they fill the pool, and serves one that does', async (kind, count) => {
+  const { cluster, putAll, watch, pooledBytes, clientOf, client } = await scene(
     {},
     { memoryBytes: 128 * MIB, memoryLimitBytes: 64 * MIB },
   );
   const stalled = [];
-  for (let i = 0; i < 200; i++) stalled.push(await watch(all));
+  const isShared = kind !== 'connections';
+  for (let i = 0; i < count; i++) stalled.push(await (isShared ? watch(all) : clientOf(2).watch(all)));
+  cluster.clients.timers.every(100, () => client.peer.readBytes++);
   for (const { stream } of stalled) stream.setPaused(true);
   const quick = await watch(all);
   const since = cluster.now;
@@ -80,7 +85,7 @@ it('sends a large revision whole, or in fragments to a watcher that takes them',
     [whole, inParts].every(({ responses }) => responses.at(-1)!.events[0]?.kv.key === 'h/later'),
   );
   expect(whole.responses.map(({ events }) => events.length)).toEqual([0, 4_000, 1]);
-  expect(inParts.responses.map(({ fragment }) => fragment)).toEqual([false, true, true, false, false]);
+  expect(inParts.responses.map(({ fragment }) => fragment)).toEqual([false, true, true, true, false, false]);
   expect(inParts.events()).toEqual(whole.events());
   expect(whole.events().map(({ kv }) => kv.key)).toEqual([...keys, 'h/later']);
   expect(
