@@ -12,6 +12,7 @@ describe('the docs', () => {
     'ARCHITECTURE.md',
     'CHANGELOG.md',
     'CONTRIBUTING.md',
+    'OLDER-RELEASES.md',
     'SECURITY.md',
     ...filesUnder('docs', '.md'),
   ];
