@@ -13,18 +13,43 @@
  * Invariant: `advance` returns the replies that it knows before it waits for a stopped call.
  */
 
+import type { Message } from '../commands/keyspace.js';
+import type { Limits } from '../commands/limits.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import { Failure, type Reply } from '../commands/replies/reply.js';
+import type { Activity } from './activity/activity.js';
+import type { Audit } from './activity/audit.js';
 import { type Args, blockingKeysOf } from './calls.js';
 import type { Client } from './client.js';
-import type { Executor } from './executor.js';
 import { failedProgress } from './forwarder.js';
+import type { InternalErrors } from './internal-errors.js';
+import type { LongRequests } from './long/long-requests.js';
+import type { Reservations } from './long/reservations.js';
+import type { StreamedReads } from './long/streamed-read.js';
 import { isStreamable } from './long/streamed-read.js';
-import { encodeReply, replyWithoutEffects } from './replies.js';
+import { type Bytes, encodeReply, replyWithoutEffects } from './replies.js';
 import { type Call, type Progress, parseBlocked, partsOf } from './request.js';
+import type { RoutingHost } from './routing.js';
 import { route } from './routing.js';
+import type { Server } from './server.js';
 import { type Wait, waitOf } from './waiting/wait.js';
 import { clientLeft } from './waiting/waiters.js';
+
+export interface CallHost extends RoutingHost {
+  readonly activity: Activity;
+  readonly audit: Audit;
+  readonly dispatcher: {
+    closeAfter(client: Client, bytes: Bytes): void;
+    idleDuring<T>(sleep: T | Promise<T>): Promise<T>;
+    publish(messages: Iterable<Message>): Promise<void>;
+  };
+  readonly internalErrors: InternalErrors;
+  readonly limits: Limits;
+  readonly longRequests: LongRequests;
+  readonly reservations: Reservations;
+  readonly server: Server;
+  readonly streamedReads: StreamedReads;
+}
 
 type State =
   | { readonly name: 'sending' }
@@ -57,14 +82,14 @@ export interface DecidedReplies {
 export const noneDecided: DecidedReplies = { replies: [], isEncoded: true };
 
 export class CallQueue {
-  readonly #executor: Executor;
+  readonly #executor: CallHost;
   readonly #client: Client;
   readonly #calls: Call[];
   readonly #encoding: Encoding | undefined;
   #state = sendingState;
 
   /** Without `encoding`, the replies to transactions are always values. */
-  constructor(executor: Executor, client: Client, calls: Call[], encoding: Encoding | undefined) {
+  constructor(executor: CallHost, client: Client, calls: Call[], encoding: Encoding | undefined) {
     this.#executor = executor;
     this.#client = client;
     this.#calls = calls;

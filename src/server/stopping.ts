@@ -4,9 +4,17 @@
  */
 
 import { shutdownGraceMs } from '../config/options.js';
+import type { Executor } from '../executor/executor.js';
 import { handOver } from '../replica/health/handover.js';
 import type { Replica } from '../replica/replica.js';
-import type { Node } from './node.js';
+import type { Connections } from './clients/connections.js';
+
+interface Dependencies {
+  readonly connections: Connections;
+  readonly etcd: { stop(): void } | undefined;
+  readonly executor: Executor;
+  readonly replica: Replica;
+}
 
 /** How long a stopping leader waits for another node to lead. */
 const handOverTimeoutMs = 1_000;
@@ -14,7 +22,7 @@ const handOverTimeoutMs = 1_000;
 const lastRepliesTimeoutMs = 50;
 const logTimeCommitTimeoutMs = 250;
 
-export async function stopGracefully({ replica, executor, connections, etcd }: Node): Promise<void> {
+export async function stopGracefully({ replica, executor, connections, etcd }: Dependencies): Promise<void> {
   if (replica.isStopped) return;
   const { raft } = replica;
   const { dispatcher } = executor;

@@ -94,16 +94,3 @@ export function importCircles(files: readonly string[], { withTypes = false } = 
   }
   return [...found.values()];
 }
-
-/** The number of files that import `path` and that it imports, directly or not, with types; 0 if it is in no cycle. */
-export function cycleSize(files: readonly string[], path: string): number {
-  const edges = files.flatMap(importsOf).map((found) => [found.path, fileOf(found)] as const);
-  const reachable = (from: 0 | 1, to: 0 | 1): Set<string> => {
-    const neighbours = (file: string) => edges.filter((edge) => edge[from] === file).map((edge) => edge[to]);
-    const found = new Set(neighbours(path));
-    for (const file of found) for (const next of neighbours(file)) found.add(next);
-    return found;
-  };
-  const importers = reachable(1, 0);
-  return [...reachable(0, 1)].filter((file) => importers.has(file)).length;
-}

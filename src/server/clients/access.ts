@@ -4,18 +4,25 @@ import { keepsSubscriptions } from '../../executor/client.js';
 import type { Store } from '../../store/store.js';
 import { identityOf } from '../users/gate.js';
 import { loginTimeoutMs } from '../users/logins.js';
+import type { Closing } from './closing.js';
 import type { Connection } from './connection.js';
 import { faultOfConnection } from './encryption.js';
 import type { ConnectionHost } from './host.js';
+
+interface Dependencies extends ConnectionHost {
+  readonly connections: {
+    readonly closing: Closing;
+  };
+}
 
 const jsStoreUnsupported =
   'ERR unsupported this node runs with --store js, which knows no users; ask a node without that option';
 
 export class Access {
-  readonly #node: ConnectionHost;
+  readonly #node: Dependencies;
   readonly #store: Store;
 
-  constructor(node: ConnectionHost) {
+  constructor(node: Dependencies) {
     this.#node = node;
     this.#store = node.replica.store;
   }

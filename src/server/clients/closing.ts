@@ -2,6 +2,22 @@ import type { Client } from '../../executor/client.js';
 import type { Store } from '../../store/store.js';
 import type { Connection } from './connection.js';
 import type { ConnectionHost } from './host.js';
+import type { Input } from './input.js';
+import type { LargeRequests } from './large-requests.js';
+import type { Monitors } from './monitors.js';
+import type { Output } from './output.js';
+
+interface Dependencies extends ConnectionHost {
+  readonly connections: {
+    readonly byClient: Map<Client, Connection>;
+    readonly bySlot: (Connection | undefined)[];
+    readonly input: Input;
+    readonly intake: LargeRequests;
+    readonly monitors: Monitors;
+    readonly output: Output;
+    readonly opening: { begin(connection: Connection, head: Uint8Array, protocol: 'line'): void };
+  };
+}
 
 /** A connection over the connection limit gets this long to send its first bytes, and to close. */
 export const overLimitGraceMs = 1_000;
@@ -11,10 +27,10 @@ const lingerMs = 10_000;
 export class Closing {
   /** Clients whose connections close after the current reply. */
   readonly killed = new Set<Client>();
-  readonly #node: ConnectionHost;
+  readonly #node: Dependencies;
   readonly #store: Store;
 
-  constructor(node: ConnectionHost) {
+  constructor(node: Dependencies) {
     this.#node = node;
     this.#store = node.replica.store;
   }

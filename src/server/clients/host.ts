@@ -1,4 +1,4 @@
-/** What the parts that handle client connections need from the node. */
+/** What the parts that handle client connections need from the node. Each adds the other parts that it uses. */
 
 import type { NodeOptions } from '../../config/options.js';
 import type { Env, Socket } from '../../env/env.js';
@@ -7,10 +7,8 @@ import type { Executor } from '../../executor/executor.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import type { DenialLog } from '../users/denial-log.js';
 import type { Journal } from '../users/journal.js';
-import type { Connections } from './connections.js';
 
 export interface ConnectionHost {
-  readonly connections: Connections;
   readonly denials: DenialLog;
   readonly env: Env;
   readonly executor: Executor;

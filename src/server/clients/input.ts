@@ -15,12 +15,16 @@
 import type { ReplicaApi } from '../../replica/api.js';
 import { Backlog, maxStallSeconds } from './backlog.js';
 import type { Connection } from './connection.js';
-import type { Connections } from './connections.js';
+import type { ConnectionLimiter } from './connection-limiter.js';
 import type { ClientMemory } from './memory/client-memory.js';
 import { Throttle } from './throttle.js';
 
 interface Dependencies {
-  readonly connections: Connections;
+  readonly connections: {
+    readonly limiter: ConnectionLimiter;
+    readonly memory: ClientMemory;
+    readonly closing: { abort(connection: Connection): void; finish(connection: Connection): void };
+  };
   readonly replica: ReplicaApi;
 }
 

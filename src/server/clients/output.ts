@@ -22,7 +22,8 @@ import { budgetedBytes } from '../../commands/replies/chunks.js';
 import { type LongReply, shortReplyBytes, sizeOf } from '../../commands/replies/reply.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import type { Connection } from './connection.js';
-import type { Connections } from './connections.js';
+import type { ConnectionLimiter } from './connection-limiter.js';
+import type { Input } from './input.js';
 import type { ClientMemory } from './memory/client-memory.js';
 import type { Lease, Pool } from './memory/pool.js';
 import { MessageQueue } from './message-queue.js';
@@ -30,7 +31,13 @@ import { PacedSocket } from './paced-socket.js';
 import { UnreadOutput } from './unread.js';
 
 interface Dependencies {
-  readonly connections: Connections;
+  readonly connections: {
+    readonly input: Input;
+    readonly limiter: ConnectionLimiter;
+    readonly memory: ClientMemory;
+    readonly closing: { abort(connection: Connection): void };
+    readonly totals: { outputBytes: number };
+  };
   readonly replica: ReplicaApi;
 }
 

@@ -10,6 +10,12 @@ import { type Packed, PackedArgs, takeInSlices } from '../../store/packed-args.j
 import type { ConnectionHost } from './host.js';
 import type { LargeRequestResult } from './large-requests.js';
 
+interface Dependencies extends ConnectionHost {
+  readonly connections: {
+    isGone(client: Client): boolean;
+  };
+}
+
 /** The requests that one connection submitted in one store drain. `requests` is empty only if `large` is set. */
 export interface SubmittedRun {
   readonly client: Client;
@@ -18,7 +24,7 @@ export interface SubmittedRun {
 }
 
 /** Answers a run. If it contains any key command, the whole run goes to the executor. */
-export function answerRun(node: ConnectionHost, { client, requests, large }: SubmittedRun): string | Promise<string> {
+export function answerRun(node: Dependencies, { client, requests, large }: SubmittedRun): string | Promise<string> {
   if (large) return answerLarge(node, client, large);
   if (needsExecutor(requests) && !isSubscriber(client)) return node.execute(client, requests);
   // Start all PUBLISH commands at once. They are still sent in order, but their round trips to other nodes overlap.
@@ -40,7 +46,7 @@ export function dropRun({ large }: SubmittedRun): void {
   if (large && 'release' in large) large.release();
 }
 
-async function answerLarge(node: ConnectionHost, client: Client, large: LargeRequestResult): Promise<string> {
+async function answerLarge(node: Dependencies, client: Client, large: LargeRequestResult): Promise<string> {
   if (!('request' in large)) {
     const reply = encode(large, false);
     node.replica.meters.recordReply(reply);
@@ -55,7 +61,7 @@ async function answerLarge(node: ConnectionHost, client: Client, large: LargeReq
   }
 }
 
-async function answerPacked(node: ConnectionHost, client: Client, { blocks }: Packed): Promise<string> {
+async function answerPacked(node: Dependencies, client: Client, { blocks }: Packed): Promise<string> {
   const pause = () => new Promise<void>((resolve) => node.env.timers.defer(resolve));
   const args = await takeInSlices(new PackedArgs(blocks), pause);
   // Skip the command if the client has disconnected meanwhile, or a SUBSCRIBE would leak its subscriptions.
