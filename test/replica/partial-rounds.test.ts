@@ -4,7 +4,7 @@ import type { NodeRuntime } from '../../src/server/main.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { calm } from '../../src/sim/network.js';
 
-const askedRounds = (node: SimNode): number => (node.running as NodeRuntime).replica.raft!.askedRounds;
+const askedRounds = (node: SimNode): number => (node.running as NodeRuntime).replica.meters.askedRounds;
 
 async function reading(size: number) {
   const cluster = new SimCluster('partial', Array(size).fill('wasm'), {});

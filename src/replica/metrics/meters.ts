@@ -77,6 +77,8 @@ export class Meters {
   snapshotsTaken = 0;
   snapshotsInstalled = 0;
   hashMismatches = 0;
+  /** How often the leader has asked this node to confirm a read round. */
+  askedRounds = 0;
   readonly #clock: Clock;
   /** The last term whose leader this node has known. */
   #lastLeaderTerm = 0;

@@ -13,8 +13,10 @@
  * - The estimate of a member that was away includes every pause of log time since, so together with one wrong clock it
  *   could expire a key early. It counts without those pauses (`withoutMissedPauses`).
  */
+
 import { Quorum } from '../../raft/quorum.js';
-import type { Membership, NodeId, TimeEstimate } from '../../raft/types.js';
+import type { Membership, NodeId } from '../../raft/types.js';
+import type { TimeEstimate } from '../../transport/types.js';
 import { MemberClock, type MemberClockHost } from './member-clock.js';
 
 /** A time without a leader counts only if it is longer than this, so a failover costs no lock. */
