@@ -8,7 +8,7 @@ import type { HttpServer } from '../../ui/http.js';
 import { type LocalNodes, startUi } from '../../ui/ui.js';
 import { when } from '../data/moment.js';
 import type { ClusterClientOptions } from '../shell/cluster-client.js';
-import { Console } from './console.js';
+import { Console } from '../shell/console.js';
 
 /** Builds the web page on first use in a git checkout. The published package ships it prebuilt. */
 export function buildPage(): void {

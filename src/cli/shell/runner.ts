@@ -38,15 +38,24 @@ const aliases: ReadonlyMap<string, string> = new Map([
   ['exit', 'QUIT'],
 ]);
 
-export class Runner {
+interface RunnerState {
   /** The commands that were typed or pasted ahead. */
-  readonly queue: Command[] = [];
+  readonly queue: Command[];
   /** The command that waits for its reply. */
   command: string | undefined;
   /** Set while that command is not sent yet, because it may bypass a table. */
   held: { readonly line: Buffer; isAsking: boolean } | undefined;
   /** Whether an error has stopped the input that came ahead of it. */
-  isStopped = false;
+  isStopped: boolean;
+}
+
+interface RunnerView extends Readonly<Omit<RunnerState, 'queue' | 'held'>> {
+  readonly queue: readonly Readonly<Command>[];
+  readonly held: Readonly<RunnerState['held']>;
+}
+
+export class Runner {
+  readonly #state: RunnerState = { queue: [], command: undefined, held: undefined, isStopped: false };
   readonly #host: RunnerHost;
   #mustSucceed = false;
   #isClosed = false;
@@ -55,15 +64,37 @@ export class Runner {
     this.#host = host;
   }
 
+  get state(): RunnerView {
+    return this.#state;
+  }
+
+  /** Adds a command to the queue, from which `next` takes it. */
+  submit(command: Command): void {
+    this.#state.queue.push(command);
+  }
+
+  /** Drops the queued commands, or lets each of them fail with `refusal`. Input that an error has stopped goes on. */
+  cancelQueued(refusal?: string): void {
+    const { queue } = this.#state;
+    if (refusal === undefined) queue.length = 0;
+    else for (const command of queue) command.refusal = refusal;
+    this.#state.isStopped = false;
+  }
+
   /** Begins the next command of the queue, unless one is running. */
   next(): void {
-    while (this.command === undefined && !this.#isClosed && !this.isStopped && this.queue.length > 0) {
-      const queued = this.queue.shift()!;
+    while (
+      this.#state.command === undefined &&
+      !this.#isClosed &&
+      !this.#state.isStopped &&
+      this.#state.queue.length > 0
+    ) {
+      const queued = this.#state.queue.shift()!;
       const text = aliases.get(queued.text.trim().toLowerCase()) ?? queued.text;
       if (this.#host.runLocally?.(text)) continue;
       const line = Buffer.from(text);
       const refusal = queued.refusal ?? typedRefusal(text);
-      this.command = text;
+      this.#state.command = text;
       this.#mustSucceed = refusal !== undefined || mustSucceed(line);
       // Deferred, so that the reply sees the rest of a paste that arrived with this line.
       if (refusal !== undefined) queueMicrotask(() => this.#host.client().refuse(refusal, line));
@@ -72,29 +103,29 @@ export class Runner {
   }
 
   /** Decides whether the present command's reply stops the input. `hasInput`: the user has typed beyond it. */
-  stopsAt(reply: string, hasInput = this.queue.length > 0): boolean {
-    this.isStopped = this.#mustSucceed && isErrorReply(reply) && hasInput;
-    return this.isStopped;
+  stopsAt(reply: string, hasInput = this.#state.queue.length > 0): boolean {
+    this.#state.isStopped = this.#mustSucceed && isErrorReply(reply) && hasInput;
+    return this.#state.isStopped;
   }
 
   finish(): void {
-    this.command = undefined;
+    this.#state.command = undefined;
   }
 
   async #sendOrAsk(text: string, line: Buffer): Promise<void> {
     const lookup = findBypass(text, this.#host.client());
     if (!lookup) return this.#host.client().send(line);
     const held = { line, isAsking: false };
-    this.held = held;
+    this.#state.held = held;
     const bypass = await lookup;
-    if (this.held !== held || this.#isClosed) return;
+    if (this.#state.held !== held || this.#isClosed) return;
     held.isAsking = bypass?.needsConsent === true && !this.#host.isLeaving?.();
     if (bypass) this.#host.warn(bypass.warning, held.isAsking);
     if (!held.isAsking) this.release(!bypass?.needsConsent);
   }
 
   /** Answers the question. Returns false if the line is not an answer, as in a slow paste; it then counts as "no". */
-  takeAnswer(line: string): boolean {
+  answer(line: string): boolean {
     const answer = line.trim().toLowerCase();
     const isAnswer = /^(y|yes|n|no|)$/.test(answer);
     this.release(isAnswer && answer.startsWith('y'));
@@ -102,8 +133,8 @@ export class Runner {
   }
 
   release(sends: boolean): void {
-    const { line } = this.held!;
-    this.held = undefined;
+    const { line } = this.#state.held!;
+    this.#state.held = undefined;
     if (sends) this.#host.client().send(line);
     else this.#host.client().refuse(declinedReply, line);
     this.#host.released?.();

@@ -114,7 +114,7 @@ export class Terminal {
       hangUp: () => this.close(),
       complete: (text) => this.#complete(text),
       hints: (line) =>
-        this.#runner.held ? ['', []] : [this.#converter.open === undefined ? hint(line) : '', this.#state.margin],
+        this.#runner.state.held ? ['', []] : [this.#converter.open === undefined ? hint(line) : '', this.#state.margin],
     });
     process.on('SIGCONT', this.#onContinue);
     this.#prompt();
@@ -127,7 +127,9 @@ export class Terminal {
 
   /** Leaves at once: closes the connection and restores the terminal. */
   close(): void {
-    this.#close(this.#runner.queue.length > 0 || this.#runner.held || this.#unansweredWrite !== undefined ? 1 : 0);
+    this.#close(
+      this.#runner.state.queue.length > 0 || this.#runner.state.held || this.#unansweredWrite !== undefined ? 1 : 0,
+    );
   }
 
   #close(exitCode: number): void {
@@ -147,8 +149,8 @@ export class Terminal {
 
   /** The command that waits for its reply, if it may take effect although the CLI leaves. */
   get #unansweredWrite(): Buffer | undefined {
-    if (this.#runner.command === undefined || this.#stream || this.#runner.held) return undefined;
-    const line = Buffer.from(this.#runner.command);
+    if (this.#runner.state.command === undefined || this.#stream || this.#runner.state.held) return undefined;
+    const line = Buffer.from(this.#runner.state.command);
     const kind = intendedKindOf(resolveAlias(line)?.line ?? line);
     return kind === 'commit' || (kind === 'write' && !this.#client.lacksCommit) ? line : undefined;
   }
@@ -159,18 +161,18 @@ export class Terminal {
     if (write) yield `this command got no reply, and may still take effect: ${excerptOf(write)}`;
     else if (this.#client.lacksCommit)
       yield 'the transaction had no COMMIT, so it was rolled back; nothing of it was written';
-    if (this.#runner.held) yield `this command was not sent: ${excerptOf(this.#runner.held.line)}`;
-    if (this.#runner.queue.length > 0) yield this.#unsentNote;
+    if (this.#runner.state.held) yield `this command was not sent: ${excerptOf(this.#runner.state.held.line)}`;
+    if (this.#runner.state.queue.length > 0) yield this.#unsentNote;
     if (this.#converter.open) yield `the last command was not sent, because its ${this.#converter.open} is not closed`;
   }
 
   get #hasInput(): boolean {
-    return this.#runner.queue.length > 0 || this.#converter.open !== undefined || this.#editor?.hasInput === true;
+    return this.#runner.state.queue.length > 0 || this.#converter.open !== undefined || this.#editor?.hasInput === true;
   }
 
   get #unsentNote(): string {
-    const first = excerptOf(Buffer.from(this.#runner.queue[0]!.text));
-    return `dropped ${countOf(this.#runner.queue.length)} that had not been sent, from: ${first}`;
+    const first = excerptOf(Buffer.from(this.#runner.state.queue[0]!.text));
+    return `dropped ${countOf(this.#runner.state.queue.length)} that had not been sent, from: ${first}`;
   }
 
   get #view(): View {
@@ -188,11 +190,11 @@ export class Terminal {
 
   /** Shows the prompt for the current state, unless a reply is pending. */
   #prompt(): void {
-    if (this.#runner.held?.isAsking && !this.#isClosing) this.#editor?.prompt('Bypass the table? [y/N] ');
-    if (this.#runner.command !== undefined || this.#isClosing) return;
+    if (this.#runner.state.held?.isAsking && !this.#isClosing) this.#editor?.prompt('Bypass the table? [y/N] ');
+    if (this.#runner.state.command !== undefined || this.#isClosing) return;
     const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
     const { inTransaction, hasFailedTransaction } = this.#client;
-    const state = this.#runner.isStopped ? '(stopped)' : hasFailedTransaction ? '(failed)' : '';
+    const state = this.#runner.state.isStopped ? '(stopped)' : hasFailedTransaction ? '(failed)' : '';
     const text = `${state}${database}${this.#converter.open ?? ''}>`;
     const painted = this.#paint(this.#state.style, text);
     // The mark stands in for the colour. It leaves the scrollback, so that a transcript is the same either way.
@@ -212,7 +214,7 @@ export class Terminal {
   }
 
   #onLine(line: string): void {
-    if (this.#runner.held?.isAsking && this.#takeAnswer(line)) return;
+    if (this.#runner.state.held?.isAsking && this.#takeAnswer(line)) return;
     const { history } = this.#editor!;
     const isFirstLine = this.#converter.open === undefined;
     const command = this.#converter.add(line);
@@ -229,7 +231,7 @@ export class Terminal {
     const { curly } = this.#converter;
     this.#converter = new InputConverter();
     if (curly !== undefined) this.#editor!.print([`(${curlyQuoteWarning(curly)})`]);
-    if (!isBlankOrComment(command)) this.#runner.queue.push({ text: command });
+    if (!isBlankOrComment(command)) this.#runner.submit({ text: command });
     this.#next();
   }
 
@@ -237,7 +239,7 @@ export class Terminal {
   #next(): void {
     this.#runner.next();
     if (!this.#isLeaving) this.#prompt();
-    else if (this.#runner.command === undefined) this.close();
+    else if (this.#runner.state.command === undefined) this.close();
     else this.#endWait();
   }
 
@@ -253,7 +255,7 @@ export class Terminal {
   /** Returns whether the line has answered the question. Otherwise it is the next input. */
   #takeAnswer(line: string): boolean {
     if (this.#converter.open !== undefined) this.#runner.release(false);
-    else if (this.#runner.takeAnswer(line)) {
+    else if (this.#runner.answer(line)) {
       if (line.trim() !== '') this.#editor!.history.shift();
       return true;
     }
@@ -297,7 +299,7 @@ export class Terminal {
   }
 
   #onReply(reply: string): void {
-    const command = this.#runner.command ?? '';
+    const command = this.#runner.state.command ?? '';
     clearTimeout(this.#blockedNoteTimer);
     this.#print(this.#linesOf(command, reply));
     const advice = adviceFor(command, reply);
@@ -343,17 +345,16 @@ export class Terminal {
       return;
     }
     const editor = this.#editor!;
-    const isIdle = this.#runner.command === undefined && !this.#runner.isStopped && !this.#hasInput;
+    const isIdle = this.#runner.state.command === undefined && !this.#runner.state.isStopped && !this.#hasInput;
     this.#converter = new InputConverter();
-    this.#runner.isStopped = false;
     editor.drop('^C');
-    if (this.#runner.queue.length > 0) this.#printNote(this.#unsentNote);
-    this.#runner.queue.length = 0;
+    if (this.#runner.state.queue.length > 0) this.#printNote(this.#unsentNote);
+    this.#runner.cancelQueued();
     if (isIdle && this.#options.wholeCluster && this.#client.lacksCommit)
       this.#printNote('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');
     else if (isIdle && this.#options.wholeCluster) this.close();
-    else if (this.#runner.command === undefined) this.#prompt();
-    else if (this.#runner.held) this.#runner.release(false);
+    else if (this.#runner.state.command === undefined) this.#prompt();
+    else if (this.#runner.state.held) this.#runner.release(false);
     else if (this.#stream) this.#stream.abort();
     else if (!this.#client.unblock()) this.#client.interrupt();
   }
@@ -381,18 +382,18 @@ export class Terminal {
 
   /** Handles Ctrl-D. It ends a wait that has no end of its own, but lets all other commands finish. */
   #onEnd(): void {
-    if (this.#isLeaving || this.#runner.command === undefined || this.#runner.held?.isAsking) {
+    if (this.#isLeaving || this.#runner.state.command === undefined || this.#runner.state.held?.isAsking) {
       this.close();
       return;
     }
     this.#isLeaving = true;
     if (!this.#endWait())
-      this.#printNote(`leaving after ${countOf(this.#runner.queue.length + 1)}; Ctrl-D again leaves now`);
+      this.#printNote(`leaving after ${countOf(this.#runner.state.queue.length + 1)}; Ctrl-D again leaves now`);
   }
 
   /** Ends a subscription, or the wait of a last blocking command. Returns whether it has done so at once. */
   #endWait(): boolean {
     this.#stream?.abort();
-    return this.#stream !== undefined || (this.#runner.queue.length === 0 && this.#client.unblockWhenSent());
+    return this.#stream !== undefined || (this.#runner.state.queue.length === 0 && this.#client.unblockWhenSent());
   }
 }

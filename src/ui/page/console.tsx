@@ -1,4 +1,4 @@
-/** The Console view. It only sends what is typed, and shows what the shell reports (src/cli/serve/console.ts). */
+/** The Console view. It only sends what is typed, and shows what the shell reports (src/cli/shell/console.ts). */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { ConsoleEntry, ConsoleState, ReplyTable } from '../api.js';
 import { consoleListeners, database, sendInput } from './connection.js';
