@@ -9,7 +9,9 @@
  * writes back for one. If the application has not chosen a timeout, the client sends STATUS on a second connection to
  * learn of both delays. A frozen node does not answer.
  */
+
 import { setImmediate } from 'node:timers';
+import { parseStatus, type Status } from '../protocol/status.js';
 import type { Address } from './address.js';
 import { Connection, longestTimerMs } from './connection.js';
 
@@ -53,9 +55,9 @@ export function watchReplyTimeout(watchedConnection: WatchedConnection, configur
   let heardMs = 0;
   let unansweredChecks = 0;
   const askNode = async (): Promise<void> => {
-    const status = await statusOf(connection.address).catch(() => '');
-    limitMs = replyTimeoutFor(Number(/"requestTimeoutMs":(\d+)/.exec(status)?.[1] ?? 0), leastMs);
-    if (/"longRequests":[1-9]|"reservedMs":\d/.test(status)) unansweredChecks = 0;
+    const status = await statusOf(connection.address, probeTimeoutMs).catch((): Status => ({}));
+    limitMs = replyTimeoutFor(status.requestTimeoutMs ?? 0, leastMs);
+    if (status.longRequests || typeof status.reservedMs === 'number') unansweredChecks = 0;
   };
   const check = () => {
     const isUnresponsive = isWaiting() && connection.heardMs === heardMs;
@@ -75,10 +77,11 @@ export function watchReplyTimeout(watchedConnection: WatchedConnection, configur
   return timer;
 }
 
-async function statusOf(address: Address): Promise<string> {
-  const connection = await Connection.open(address, probeTimeoutMs);
+/** Asks a node for its status, on a new connection. */
+export async function statusOf(address: Address, timeoutMs: number): Promise<Status> {
+  const connection = await Connection.open(address, timeoutMs);
   try {
-    return (await connection.exchange(Buffer.from('STATUS\n'), probeTimeoutMs))[0]!;
+    return parseStatus((await connection.exchange(Buffer.from('STATUS\n'), timeoutMs))[0]!);
   } finally {
     connection.close();
   }

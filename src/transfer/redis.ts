@@ -18,6 +18,7 @@ import { maxLimits } from '../commands/limits.js';
 import { lacksCa, whyClosed } from '../env/reasons.js';
 import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
 import { Failure, ReplyDecoder, type RespValue, respRequest } from '../protocol/resp-client.js';
+import { parseStatus } from '../protocol/status.js';
 import { CliError, printable, printNotice } from '../terminal/report.js';
 import { type Ask, partsOf, skipReasonFor } from './collections.js';
 import { type Read, readerOf, waitForOpen } from './download.js';
@@ -79,10 +80,8 @@ export async function clusterIdOf(url: Address): Promise<string | undefined> {
     // Ignore errors: a server that does not speak the line protocol is not a Distributed node.
   }
   socket.destroy();
-  return clusterIdIn(text);
+  return parseStatus(text.split('\n')[lines.length - 1] ?? '').cluster ?? undefined;
 }
-
-export const clusterIdIn = (status: string): string | undefined => /"cluster":"(\w+)"/.exec(status)?.[1];
 
 export const selfImportMessage =
   'the source is this cluster itself, whose keys the import would damage; check the URL and --at';

@@ -1,10 +1,13 @@
 /** A RESP connection to some node of the cluster. RESP carries values of any size, which the line protocol does not. */
+
 import type { Address } from '../../client/address.js';
 import { Connection, ConnectionError } from '../../client/connection.js';
 import { isFound, type Outcome } from '../../client/core/discovery.js';
 import { Members } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
+import { statusOf } from '../../client/reply-timeout.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
+import type { Status } from '../../protocol/status.js';
 import { CliError, reasonOf } from '../../terminal/report.js';
 import { Redis } from '../redis.js';
 import type { Args } from '../source.js';
@@ -41,17 +44,10 @@ export class ClusterLink {
   }
 
   /** Fetches STATUS over the line protocol, the only source of the cache list and the cluster id. */
-  async status(): Promise<string> {
-    const statusAt = async (address: Address): Promise<string> => {
-      const connection = await Connection.open(address, statusTimeoutMs);
-      const [status] = await connection
-        .exchange(Buffer.from('STATUS\n'), statusTimeoutMs)
-        .finally(() => connection.close());
-      return status!;
-    };
+  async status(): Promise<Status> {
     for (;;)
       try {
-        return await statusAt(await this.#find());
+        return await statusOf(await this.#find(), statusTimeoutMs);
       } catch (error) {
         await pauseAfter(error instanceof ConnectionError ? new CliError(error.message) : error);
       }

@@ -7,7 +7,7 @@ import { printable } from '../../terminal/report.js';
 import { bytesIn } from '../collections.js';
 import { displayKey } from '../import-stats.js';
 import { POSITION_KEY, SHIFT_MS, shiftedRange } from '../position.js';
-import { clusterIdIn, clusterIdOf, selfImportMessage } from '../redis.js';
+import { clusterIdOf, selfImportMessage } from '../redis.js';
 import type { Args } from '../source.js';
 import { batchBytes, batchCommands } from './batches.js';
 import { ClusterLink } from './cluster-link.js';
@@ -55,7 +55,7 @@ export class Copy {
 
   /** Throws if the cluster has caches: a key that is evicted and then updated would be silently wrong. */
   async refuseCaches(): Promise<void> {
-    if ((await this.#link.status()).includes('"caches":['))
+    if ((await this.#link.status()).caches)
       throw new FatalError(
         'the cluster may evict keys of the copy; run distributed cache remove, and add caches afterwards',
       );
@@ -63,8 +63,7 @@ export class Copy {
 
   async refuseSelfImport(url: Address): Promise<void> {
     const source = await clusterIdOf(url);
-    if (source !== undefined && source === clusterIdIn(await this.#link.status()))
-      throw new FatalError(selfImportMessage);
+    if (source !== undefined && source === (await this.#link.status()).cluster) throw new FatalError(selfImportMessage);
   }
 
   /** Reads the position without taking ownership. */
