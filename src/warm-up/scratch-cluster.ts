@@ -8,13 +8,13 @@
  */
 import { connect, type Socket as NetSocket } from 'node:net';
 import { devNull } from 'node:os';
-import { MIB } from '../../base/sizes.js';
-import { defaultNodeOptions, type NodeOptions } from '../../config/options.js';
-import type { Disk, Env, Listener, Socket } from '../../env/env.js';
-import { realEnv } from '../../env/real.js';
-import { RealSocket } from '../../env/real-socket.js';
-import { memoryDisk } from '../../env/sim-disk.js';
-import { type NodeRuntime, startRuntime } from '../../server/main.js';
+import { MIB } from '../base/sizes.js';
+import { defaultNodeOptions, type NodeOptions } from '../config/options.js';
+import type { Disk, Env, Listener, Socket } from '../env/env.js';
+import { realEnv } from '../env/real.js';
+import { RealSocket } from '../env/real-socket.js';
+import { memoryDisk } from '../env/sim-disk.js';
+import { type NodeRuntime, startRuntime } from '../server/main.js';
 
 const host = '127.0.0.1';
 const nodeCount = 2;

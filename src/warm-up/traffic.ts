@@ -1,5 +1,5 @@
 /** Measures the reads and writes that the cluster serves, on this node or on another. */
-import type { NodeRuntime } from '../../server/main.js';
+import type { NodeRuntime } from '../server/main.js';
 
 /** Traffic has ended this long after the last request. A node also waits this long for its first one. */
 const quietMs = 1_000;
@@ -24,7 +24,7 @@ export class Traffic {
     // A store that is loading has no revision. NaN counts as sparse traffic.
     const writes = replica.snapshots.loading ? Number.NaN : store.stats().revision;
     const requests = writes + replica.meters.reads.read().count;
-    return { ms: replica.now(), requests, rounds: replica.raft?.askedRounds ?? 0 };
+    return { ms: replica.now(), requests, rounds: replica.meters.askedRounds };
   }
 
   /** The level since the last call. `pending`: no request has ended lately, but one is open or may soon come. */
