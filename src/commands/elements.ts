@@ -3,12 +3,13 @@
  * and scans. Every function throws its errors as Failures.
  */
 
+import { endOf } from '../base/prefix.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { type Command, integerOf, maxInteger, minInteger, notInteger, syntaxError } from './arguments.js';
 import { separator, type Tree, type TreeItem } from './collections/tree.js';
 import type { Keyspace } from './keyspace.js';
 import type { Meter } from './listing/glob.js';
-import { endOf, parseScanArgs, type Scan, scopeOf } from './listing/scan.js';
+import { parseScanArgs, type Scan, scopeOf } from './listing/scan.js';
 import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, nullArray, type Reply } from './replies/reply.js';
 

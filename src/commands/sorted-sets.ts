@@ -5,6 +5,7 @@
  * Invariant: both trees have the same members with the same scores.
  */
 
+import { endOf } from '../base/prefix.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { ValueType } from '../store/collections.js';
 import { type Command, type Family, syntaxError } from './arguments.js';
@@ -28,7 +29,6 @@ import {
   spanOf,
 } from './elements.js';
 import type { Keyspace } from './keyspace.js';
-import { endOf } from './listing/scan.js';
 import { boundOf, SCORE_BYTES, scoreBytes, scoreIn, scoreOf, showDouble } from './numbers/scores.js';
 import { CodedFailure, double, Failure, nullArray, Pairs, type Reply, type Resp3Scalar } from './replies/reply.js';
 import {

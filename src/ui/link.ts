@@ -2,6 +2,7 @@
  * Commands to one node, on a connection that opens when it is needed. Arguments and replies are JSON, whose strings are
  * the `Bytes` of the API, so keys and values pass through without conversion.
  */
+import { endOf } from '../base/prefix.js';
 import { type Address, Client, formatAddress } from '../client/client.js';
 import { ConnectionError } from '../client/connection.js';
 import { isErrorReply, parseError } from '../client/error-reply.js';
@@ -94,12 +95,10 @@ export function toBuffer(text: Bytes): Buffer {
 }
 
 /** The end of the range of all keys with a prefix, as RANGE takes it. */
-export function prefixEnd(prefix: Bytes): Bytes {
-  const bytes = [...toBuffer(prefix)];
-  while (bytes.at(-1) === 0xff) bytes.pop();
-  if (bytes.length > 0) bytes.push(bytes.pop()! + 1);
-  return bytes.map((byte) => String.fromCharCode(byte < 0x80 ? byte : 0xdc00 + byte)).join('');
-}
+export const prefixEnd = (prefix: Bytes): Bytes =>
+  endOf(toBuffer(prefix).toString('latin1')).replace(/[\x80-\xff]/g, (byte) =>
+    String.fromCharCode(0xdc00 + byte.charCodeAt(0)),
+  );
 
 /** The glob pattern that matches exactly this text. */
 export const globOf = (text: Bytes): Bytes => text.replace(/[*?[\]\\]/g, '\\$&');

@@ -3,9 +3,9 @@
  * of an open transaction and could make its COMMIT fail, or wait behind a blocking command.
  */
 
+import { prefixEnd } from '../../base/prefix.js';
 import { type Address, parseAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
-import { prefixEnd } from '../../client/db/keys.js';
 import type { Word } from '../../client/line-codec.js';
 import { encodeLine } from '../../client/line-codec.js';
 import { fullPage } from '../../client/range.js';
@@ -69,7 +69,7 @@ export async function withOwnConnection<R>(
 
 /** Fetches the last key with this prefix. Undefined if the user may not use RANGE. */
 async function lastKey(prefix: Buffer, ask: (line: Buffer) => Promise<string>): Promise<string | undefined> {
-  const to = prefixEnd(prefix.subarray(0, prefix.findLastIndex((byte) => byte < 0xff) + 1));
+  const to = prefixEnd(prefix);
   const read = async (args: Word[]) => {
     const reply = await ask(encodeLine(args));
     const { keys = [], next = null } = reply.startsWith('{') ? JSON.parse(reply) : {};

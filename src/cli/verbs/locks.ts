@@ -1,9 +1,9 @@
 /** `locks`: lists holders and waiters, and forces a release. */
+import { prefixEnd } from '../../base/prefix.js';
 import { stampOf, suffixOf } from '../../client/coordination/keys.js';
 import type { Listing } from '../../client/coordination/lock.js';
 import type { Core } from '../../client/core/core.js';
 import { rangePageOf } from '../../client/core/reply-decoders.js';
-import { prefixEnd } from '../../client/db/keys.js';
 import type { Word } from '../../client/line-codec.js';
 import { rangePages } from '../../client/range.js';
 import { lockNameOf, queuePrefix } from '../../protocol/lock-keys.js';

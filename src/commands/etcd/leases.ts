@@ -7,6 +7,7 @@
  * - A lease lives until the leader ends it, whatever its deadline. So no client sees it expire and come back.
  * - All keys of a lease are deleted in one revision. A lease that has ended gets no further keys.
  */
+import { endOf } from '../../base/prefix.js';
 import {
   attachedIn,
   attachmentMark,
@@ -19,7 +20,6 @@ import {
 } from '../../store/history.js';
 import type { Allowed } from '../context.js';
 import type { StoredRange } from '../history/reader.js';
-import { endOf } from '../listing/scan.js';
 import { denialOfPut, permissionDenied, refusal } from './requests.js';
 import type { Past } from './view.js';
 

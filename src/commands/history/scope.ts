@@ -1,9 +1,9 @@
 /** What a request for history may read: one declared prefix, revisions that it keeps, and keys of its user. */
+import { endOf } from '../../base/prefix.js';
 import { clientKey, databaseOf, databaseZeroEnd, storedKey, storedRange } from '../../protocol/databases.js';
 import { type Denial, Refusal } from '../../protocol/permissions.js';
 import { type Declaration, isUnder } from '../../store/history.js';
 import { numberOf } from '../coordination/arguments.js';
-import { endOf } from '../listing/scan.js';
 import { Failure } from '../replies/reply.js';
 import { HistoryReader, type Records, type StoredRange } from './reader.js';
 

@@ -1,5 +1,6 @@
 /** What KEYS and SCAN have in common, in a script and outside: arguments, and the keys that a user may list. */
 
+import { endOf } from '../../base/prefix.js';
 import { commandsNamed } from '../../protocol/command-rules.js';
 import { Access, categories } from '../../protocol/needs.js';
 import { mayRun, type Permissions, type Rule } from '../../protocol/permissions.js';
@@ -11,13 +12,6 @@ import { compileGlob, type Glob, type Meter } from './glob.js';
 
 /** SCAN's COUNT is capped at this value. */
 const maxCount = 100_000;
-
-/** The exclusive upper bound of the keys with a prefix, or an empty string if there is none. */
-export function endOf(prefix: string): string {
-  let last = prefix.length - 1;
-  while (prefix[last] === '\xff') last--;
-  return last < 0 ? '' : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
-}
 
 /** The keys that a client may read. */
 export interface Scope {

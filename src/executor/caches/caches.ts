@@ -12,7 +12,7 @@
  * Invariant: only the settings are replicated. Losing anything else here costs hit rate, and never data.
  */
 
-import { endOf } from '../../commands/listing/scan.js';
+import { endOf } from '../../base/prefix.js';
 import type { Cache } from '../../replica/application.js';
 import { nextLimitIn, settingsIn } from '../../replica/settings.js';
 import { EffectCode, EffectFlag, EffectReader, isConfig, isRound, readRound } from '../../store/rounds.js';
