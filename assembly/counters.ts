@@ -10,7 +10,8 @@ import { Ring } from './table/ring';
 import { Published } from './table/version';
 
 /**
- * The address of a counter (of its low half, for a u64). `counter` indexes `kernelCounters` (src/store/wasm-store.ts).
+ * The address of a counter (of its low half, for a u64). `counter` indexes `kernelCounters`
+ * (src/core/store/wasm-store.ts).
  */
 export function counterAddress(counter: u32, slot: u32): usize {
   switch (counter) {

@@ -7,12 +7,12 @@ const inRoot = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url));
 
 await build({
   configFile: false,
-  root: inRoot('src/ui/page'),
+  root: inRoot('src/apps/ui/page'),
   base: './',
   logLevel: 'warn',
   oxc: { jsx: { runtime: 'automatic', importSource: 'preact', development: false } },
   build: {
-    outDir: inRoot('dist/ui/page'),
+    outDir: inRoot('dist/apps/ui/page'),
     emptyOutDir: false,
     modulePreload: false,
     license: { fileName: 'licenses.md' },

@@ -1,6 +1,6 @@
 /**
- * Generates the kernel's numbers of commands, messages and operations from the tables in src/protocol and src/base,
- * into build/numbers/.
+ * Generates the kernel's numbers of commands, messages and operations from the tables in src/shared/protocol and
+ * src/shared/base, into build/numbers/.
  *
  * Node.js 20 cannot import TypeScript, and dist/ is built later, beside the kernel. So tsc first compiles the
  * tables into a temporary directory, without checking types, which takes about a tenth of a second.

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { versions } from '../src/store/store.js';
+import { versions } from '../src/core/store/store.js';
 import { filesUnder, read, root } from './support/sources.js';
 import { transcript } from './support/transcript.js';
 
@@ -111,7 +111,7 @@ describe('the docs', () => {
   });
 
   it('have a command table that matches the program', async () => {
-    const { commands, signature } = await import('../src/protocol/commands.js');
+    const { commands, signature } = await import('../src/shared/protocol/commands.js');
     const page = /<!-- commands -->[\s\S]*<!-- \/commands -->/.exec(read('docs/reference/commands.md'))![0];
     const cell = (text: string) => text.replaceAll('|', '\\|');
     const row = (command: (typeof commands)[number]) =>
@@ -122,8 +122,8 @@ describe('the docs', () => {
   });
 
   it('list the Redis commands of the line protocol by group', async () => {
-    const { redisLineCommands } = await import('../src/protocol/line-commands.js');
-    const { redisRows } = await import('../src/protocol/redis-commands.js');
+    const { redisLineCommands } = await import('../src/shared/protocol/line-commands.js');
+    const { redisRows } = await import('../src/shared/protocol/redis-commands.js');
     const groups = new Map<string, string>();
     for (const [key, { name }] of redisLineCommands) {
       const { group } = redisRows.get(key)!;

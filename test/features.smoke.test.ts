@@ -5,11 +5,11 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../dist/client/client.js';
-import { Reader, startNode } from '../dist/embed/embed.js';
+import { Reader, startNode } from '../dist/node/embed/embed.js';
+import { Served } from './apps/ui/served.js';
 import { request } from './redis/fixtures.js';
 import { RespConnection } from './redis/play.js';
 import { Cluster, freePort, runProgram, until } from './support/cluster.js';
-import { Served } from './ui/served.js';
 
 let cluster: Cluster;
 let httpPort: number;

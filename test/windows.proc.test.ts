@@ -91,7 +91,7 @@ it.each([
   const unlink = (_path: string, done: (error: unknown) => void) => done(nextError());
   vi.doMock('node:fs', () => ({ ...fs, renameSync: call, unlinkSync: call, rmdirSync: call, openSync: call, unlink }));
   runOn(system);
-  const disk = (await import('../src/env/real-disk.js')).realDisk();
+  const disk = (await import('../src/shared/env/real-disk.js')).realDisk();
   for (const operation of [
     async () => disk.rename('a', 'b'),
     async () => disk.unlink('a'),

@@ -9,7 +9,7 @@ import { filesUnder } from '../scripts/stamp.mjs';
 import { changedLines } from './changed-lines.mjs';
 import { copyTree, root } from './plant.mjs';
 
-const stryker = join(root, 'test/mutate/node_modules/@stryker-mutator');
+const stryker = join(root, 'test/tools/mutate/node_modules/@stryker-mutator');
 
 function testFilesIn(path) {
   const files = filesUnder(root, relative(root, path)).filter((file) => file.endsWith('.test.ts'));
@@ -24,7 +24,7 @@ async function mutate(base, tests, { only, workers }) {
     mutate: changedLines(root, base, only),
     plugins: [join(stryker, 'vitest-runner/dist/src/index.js')],
     testRunner: 'vitest',
-    vitest: { configFile: 'test/mutate/vitest.config.ts', related: false },
+    vitest: { configFile: 'test/tools/mutate/vitest.config.ts', related: false },
     inPlace: true,
     disableTypeChecks: false,
     concurrency: Number(workers),
@@ -38,7 +38,7 @@ async function mutate(base, tests, { only, workers }) {
     thresholds: { break: 100 },
   };
   if (config.mutate.length === 0) throw new Error(`no TypeScript in ${only.join(', ')} has changed since ${base}`);
-  run('checking that Stryker is installed', process.execPath, ['scripts/packages.mjs', 'test/mutate']);
+  run('checking that Stryker is installed', process.execPath, ['scripts/packages.mjs', 'test/tools/mutate']);
   const cwd = copyTree();
   writeFileSync(join(cwd, 'stryker.config.json'), JSON.stringify(config));
   const child = spawn(process.execPath, [join(stryker, 'core/bin/stryker.js'), 'run'], { cwd, stdio: 'inherit' });

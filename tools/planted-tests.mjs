@@ -8,12 +8,12 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { inKernel, isBrokenEdit, run, withBug } from './plant.mjs';
 
-const kernelOf = (bug) => bug.kernel ?? (bug.test.startsWith('test/kernel/') ? 'test-debug' : 'debug');
+const kernelOf = (bug) => bug.kernel ?? (bug.test.startsWith('test/core/kernel/') ? 'test-debug' : 'debug');
 
 /** Matches the full name of a bug's test. A suite that runs on each kernel names it; any other test has one kernel. */
 function patternOf(bug) {
   const suites = {
-    debug: bug.test.startsWith('test/store/') ? 'WasmStore, debug.*' : '',
+    debug: bug.test.startsWith('test/core/store/') ? 'WasmStore, debug.*' : '',
     release: '',
     'test-debug': '(^ ?|test-debug.*)',
     'test-release': '(^ ?|test-release.*)',

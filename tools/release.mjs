@@ -45,7 +45,7 @@ function checkedVersion(tag) {
   const { version } = JSON.parse(read('package.json'));
   const others = [
     ['package-lock.json', /"version": "(.*)"/],
-    ['src/protocol/release.ts', /RELEASE = '(.*)'/],
+    ['src/shared/protocol/release.ts', /RELEASE = '(.*)'/],
     ['deploy/helm/Chart.yaml', /^version: (\S+)/m],
     ['deploy/helm/Chart.yaml', /^appVersion: (\S+)/m],
     ['CHANGELOG.md', /^## (\S+)/m],

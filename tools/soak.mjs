@@ -8,7 +8,7 @@ const usage = `  npm run soak                     all of these: the samples, end
   npm run soak -- --endurance      only ten minutes of full load, and 50 deaths of leaders
   npm run soak -- --rounds 200     only this many rounds of kills; the other tests grow with it
   npm run soak -- --seconds 3600   only the rounds, one pass after another until the time is over
-  npm run soak -- --applications 30   only real packages under faults (test/soak), for this many minutes
+  npm run soak -- --applications 30   only real packages under faults (test/system/soak), for this many minutes
 
 Whole: flips each bit of a log of 64 KiB and of the vote, tries 5,000 states that a crash leaves on a disk, 2 million
 malformed lines and frames, 5 million operations on both stores, and as many on the index of keys. Threads read the
@@ -17,11 +17,11 @@ kernel's memory for three minutes on each of its builds.
 Endurance: there is no election under full load, directories and memory stay small, and writes resume after the death
 of a leader.
 
-A pass runs three files of test/cluster: durability (no acknowledged write is lost while nodes are killed), bank
+A pass runs three files of test/system/cluster: durability (no acknowledged write is lost while nodes are killed), bank
 (the sum is right in every audit) and linearizable (no client sees anything impossible). Exits with 1 at the first
 failure.
 
-Applications: the workloads of test/soak/workloads/ run at once on three nodes that are told they have 512 MiB each. The
+Applications: the workloads of test/system/soak/workloads/ run at once on three nodes that are told they have 512 MiB each. The
 faults are kills, freezes, rolling restarts, an emptied member and changes of the memory limit; each comes at least
 once. At least 99 % of the attempts that begin outside fault windows must succeed. A window lasts from a fault, or the
 start, until four seconds after all nodes serve again, and the next fault waits for the required attempts, so that it
@@ -29,15 +29,15 @@ cannot excuse a hang. A failed run keeps a directory with the nodes' data and lo
 faults and errors. With SOAK_SPILL=1, the nodes spill every value.`;
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const lasting = ['test/cluster/endurance.load.test.ts'];
-const clusters = ['durability', 'bank', 'linearizable'].map((name) => `test/cluster/${name}.proc.test.ts`);
+const lasting = ['test/system/cluster/endurance.load.test.ts'];
+const clusters = ['durability', 'bank', 'linearizable'].map((name) => `test/system/cluster/${name}.proc.test.ts`);
 const sampled = {
-  'test/log/flips.long.test.ts': { LOG_FLIP_EVERY: '1' },
-  'test/log/crash-states.test.ts': { LOG_CRASH_STATES: '5000' },
-  'test/protocol/fuzz.long.test.ts': { FUZZ_INPUTS: '2000000' },
-  'test/store/differential.test.ts': { DIFFERENTIAL_OPS: '5000000' },
-  'test/kernel/order-run.long.test.ts': { ORDER_OPS: '5000000' },
-  'test/kernel/reader-threads.long.test.ts': { READER_SECONDS: '180' },
+  'test/core/log/flips.long.test.ts': { LOG_FLIP_EVERY: '1' },
+  'test/core/log/crash-states.test.ts': { LOG_CRASH_STATES: '5000' },
+  'test/shared/protocol/fuzz.long.test.ts': { FUZZ_INPUTS: '2000000' },
+  'test/core/store/differential.test.ts': { DIFFERENTIAL_OPS: '5000000' },
+  'test/core/kernel/order-run.long.test.ts': { ORDER_OPS: '5000000' },
+  'test/core/kernel/reader-threads.long.test.ts': { READER_SECONDS: '180' },
 };
 
 function positive(name, text) {
@@ -82,7 +82,7 @@ if (help) {
 }
 if (applications !== undefined) {
   const variables = { SOAK_APPLICATION_MINUTES: String(positive('applications', applications)) };
-  process.exit(await pass(variables, ['test/soak/applications.load.test.ts']));
+  process.exit(await pass(variables, ['test/system/soak/applications.load.test.ts']));
 }
 const all = ![rounds, seconds, whole, endurance].some((value) => value !== undefined);
 if (all || whole) {

@@ -1,5 +1,5 @@
 /**
  * Error numbers (`Err`) for the state machine, which must not import the front.
- * scripts/numbers.mjs generates them from src/protocol/commands.ts.
+ * scripts/numbers.mjs generates them from src/shared/protocol/commands.ts.
  */
 export * from '../../build/numbers/errors';

@@ -1,4 +1,4 @@
-/** The header of a log record, which the leader fills in (src/log/record.ts). */
+/** The header of a log record, which the leader fills in (src/core/log/record.ts). */
 
 @unmanaged
 export class LogHeader {

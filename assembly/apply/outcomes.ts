@@ -326,7 +326,7 @@ export function outcomesRead(stream: usize, at: usize): void {
   asStream(stream).read = <u32>at;
 }
 
-/** Event codes that `nextNote` returns to the host (src/store/store.ts). */
+/** Event codes that `nextNote` returns to the host (src/core/store/store.ts). */
 const EVENT_APPLIED: u32 = 5;
 const EVENT_GAP: u32 = 6;
 const EVENT_ROUND: u32 = 8;

@@ -1,7 +1,7 @@
 /**
  * Counts commands and errors for the node's metrics. The counts are f64, which the host reads in place
- * (src/store/command-stats.ts), indexed by the command and message numbers from src/protocol. So a new command or error
- * is counted automatically.
+ * (src/core/store/command-stats.ts), indexed by the command and message numbers from src/shared/protocol. So a new
+ * command or error is counted automatically.
  *
  * ```
  * F_COMMAND_STATS +    0  u32  the command that is being parsed

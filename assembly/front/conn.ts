@@ -1,7 +1,7 @@
 /**
  * Connections: a record for each slot, from F_CONN on.
  *
- * A connection is idle when it has no unanswered requests. Otherwise it is reading or writing (src/store/store.ts,
+ * A connection is idle when it has no unanswered requests. Otherwise it is reading or writing (src/core/store/store.ts,
  * "Connections"). Input that cannot be parsed yet stays in the connection's buffer, and `cause` records what it is
  * waiting for. When that wait ends, the connection joins the ready list, and the next `ingest` continues with its
  * input. Connections that wait for free space in the open entry or in the gathering reads are in the waiting list;
@@ -29,7 +29,9 @@ import { Transaction } from './txn/structures';
 import { PartialRequest } from './resp/request';
 
 const SLOTS: u32 = 65535;
-/** Log2 of the size of a Connection (128 bytes). `flags` must come first, where src/store/wasm-front.ts reads it. */
+/**
+ * Log2 of the size of a Connection (128 bytes). `flags` must come first, where src/core/store/wasm-front.ts reads it.
+ */
 export const CONN_SHIFT: u32 = 7;
 
 /** Per-connection state. List fields hold buffer addresses (lists.ts); links hold a slot + 1. In both, 0 means none. */

@@ -1,5 +1,5 @@
 /**
  * The numbers of messages (`Msg`) and the codes of the line protocol's commands (`Cmd`), which scripts/numbers.mjs
- * generates from src/protocol/commands.ts. The text blob provides the texts (text.ts).
+ * generates from src/shared/protocol/commands.ts. The text blob provides the texts (text.ts).
  */
 export * from '../../build/numbers/line';

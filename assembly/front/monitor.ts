@@ -1,7 +1,7 @@
 /**
  * Buffers copies of commands for MONITOR. The buffer exists only while a monitor is attached, and the host empties it
- * whenever it takes the output (src/store/excerpts.ts). A command that does not fit is only counted, so no client waits
- * for a monitor.
+ * whenever it takes the output (src/core/store/excerpts.ts). A command that does not fit is only counted, so no client
+ * waits for a monitor.
  *
  * ```
  *    0  u32  bytes of the commands      4  u32  commands that did not fit
@@ -17,7 +17,7 @@ import { currentCommand } from './command-stats';
 import { pad4 } from '../memory/memory';
 import { asPackedArg } from '../apply/packed-arg';
 
-/** Must match `monitoredSize` in src/store/excerpts.ts. */
+/** Must match `monitoredSize` in src/core/store/excerpts.ts. */
 const MONITOR_ARGS: u32 = 64;
 const MONITOR_ARG_BYTES: u32 = 1024;
 /** Size of the MONITOR buffer. Kept small, because the host needs tens of milliseconds to format it. */

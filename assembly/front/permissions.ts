@@ -1,5 +1,5 @@
 /**
- * Asks the host whether the user of a connection may execute a command (src/protocol/permissions.ts). Only
+ * Asks the host whether the user of a connection may execute a command (src/shared/protocol/permissions.ts). Only
  * connections with Flag.GUARDED ask. Unrestricted users skip permission checks.
  */
 import { Cause, Connection, connSlot, Flag } from './conn';
@@ -9,7 +9,7 @@ import { argAt, argCount } from './input/arg-list';
 import { F_SCRATCH, OWN } from '../layout';
 import { Arg } from './input/arg';
 
-/** Asks the host to authorize a command. Returns 0 if allowed, or a `Refusal` (src/protocol/permissions.ts). */
+/** Asks the host to authorize a command. Returns 0 if allowed, or a `Refusal` (src/shared/protocol/permissions.ts). */
 // @ts-ignore: decorator
 @external("env", "authorize")
 declare function authorize(slot: u32, command: u32, args: Arg, count: u32): u32;

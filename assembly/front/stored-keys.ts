@@ -1,4 +1,7 @@
-/** Helpers for stored keys, which may have a database prefix (src/protocol/databases.ts), and for the database mode. */
+/**
+ * Helpers for stored keys, which may have a database prefix (src/shared/protocol/databases.ts), and for the database
+ * mode.
+ */
 import { front } from './front';
 import { heapFree } from './heap';
 import { Arg } from './input/arg';

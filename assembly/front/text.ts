@@ -1,6 +1,6 @@
 /**
  * The names of the commands and the texts of the messages. The host writes them at start as one blob
- * (src/store/text-blob.ts, made from src/protocol/commands.ts), so that the kernel contains no text.
+ * (src/core/store/text-blob.ts, made from src/shared/protocol/commands.ts), so that the kernel contains no text.
  *
  * ```
  *  0  u32  magic 0x31545844 ("DXT1")     4  u32  number of commands     8  u32  number of messages
@@ -22,7 +22,7 @@ import { check } from '../memory/memory';
 const MAGIC: u32 = ascii('DXT1');
 const COMMANDS: usize = TEXT_BASE + 32;
 const COMMAND_BYTES = <u32>offsetof<Command>();
-/** The class of commands that write (src/protocol/commands.ts). */
+/** The class of commands that write (src/shared/protocol/commands.ts). */
 const CLASS_WRITE: u32 = 1;
 const NAMES_MASK: u32 = 63;
 

@@ -1,5 +1,5 @@
 /**
- * Arenas: buffers outside the kernel's memory (src/kernel/arenas.ts), for values that are spilled (spill.ts).
+ * Arenas: buffers outside the kernel's memory (src/core/kernel/arenas.ts), for values that are spilled (spill.ts).
  *
  *     item      0  u32  address of its stub, 0: dead      4  u32  length      8  the value
  *     handle    the address of an item in all arenas together, in units of 16 bytes; never 0

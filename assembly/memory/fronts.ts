@@ -62,7 +62,7 @@ export function ownChannel(): Channel {
   return changetype<Channel>(OWN + F_CHANNEL);
 }
 
-/** Offset of the field that the host reads (src/store/wasm-front.ts). */
+/** Offset of the field that the host reads (src/core/store/wasm-front.ts). */
 export const CH_RELEASED = offsetof<Channel>('releasedRevisions');
 
 /** Offset of the array of front region addresses (0: unused), with MAX_FRONTS elements. */

@@ -18,7 +18,7 @@
 @external("env", "fail")
 declare function fail(code: u32): void;
 
-/** Codes of failed checks; the texts are in src/kernel/failures.ts. A front uses 200 and above. */
+/** Codes of failed checks; the texts are in src/core/kernel/failures.ts. A front uses 200 and above. */
 export const FAIL_FREE: u32 = 1;
 export const FAIL_CANARY: u32 = 2;
 export const FAIL_ACCOUNTING: u32 = 3;

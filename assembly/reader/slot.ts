@@ -31,7 +31,7 @@ export class ReaderSlot {
   isPinned: u32; // 1: `revision`, `time` and `mark` are fixed by a pin (pin.ts), and range reads return only keys
 }
 
-/** Offsets of the fields that the host reads (src/reader). */
+/** Offsets of the fields that the host reads (src/node/reader). */
 export const READER_THREAD = offsetof<ReaderSlot>('thread');
 export const READER_REVISION = offsetof<ReaderSlot>('revision');
 export const READER_ENTRIES = offsetof<ReaderSlot>('entries');

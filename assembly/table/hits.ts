@@ -1,6 +1,6 @@
 /**
- * Buffers the keys that reads have looked up since the last `takeHits`, for caches (src/executor/caches/). A full
- * buffer drops further keys, so a busy node reports only a sample.
+ * Buffers the keys that reads have looked up since the last `takeHits`, for caches (src/execution/executor/caches/). A
+ * full buffer drops further keys, so a busy node reports only a sample.
  *
  *     HITS   0  u32  free bytes; 0 until the host asks
  *            4       free bytes, then keys to the end of the region: u32 2 * length + found, the key, pad4

@@ -1,5 +1,6 @@
 /**
- * Hits, misses and expired keys, which the host reads in place (src/store/command-stats.ts). They are not replicated.
+ * Hits, misses and expired keys, which the host reads in place (src/core/store/command-stats.ts). They are not
+ * replicated.
  */
 import { KEY_COUNTS_STATE } from '../layout';
 

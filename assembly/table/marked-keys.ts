@@ -1,5 +1,6 @@
 /**
- * The key prefix that identifies a stored key's database (src/protocol/databases.ts), for the state half and fronts.
+ * The key prefix that identifies a stored key's database (src/shared/protocol/databases.ts), for the state half and
+ * fronts.
  */
 import { RecordHeader } from './record';
 

@@ -4,10 +4,10 @@
  * decides which step applies.
  */
 import type { Command } from 'commander';
+import { defaultNodes } from '../apps/terminal/call.js';
+import { CliError } from '../apps/terminal/report.js';
 import { type Address, parseAddress, withoutLogin } from '../client/address.js';
-import { DATABASE_COUNT } from '../protocol/databases.js';
-import { defaultNodes } from '../terminal/call.js';
-import { CliError } from '../terminal/report.js';
+import { DATABASE_COUNT } from '../shared/protocol/databases.js';
 import { option } from './flag.js';
 import { addLogin, chooseDataDir, localCluster, localNodes, refusesClient, trustOtherMembers } from './login.js';
 import { addTls } from './tls.js';

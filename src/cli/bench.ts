@@ -1,15 +1,15 @@
 /** Runs `distributed bench`. On an existing cluster, it writes only new keys and deletes them afterwards. */
 import { randomBytes } from 'node:crypto';
-import { benchCluster, benchStore } from '../bench/bench.js';
-import type { BenchClusterOptions } from '../bench/cluster.js';
-import type { BenchStoreOptions } from '../bench/store.js';
+import { benchCluster, benchStore } from '../apps/bench/bench.js';
+import type { BenchClusterOptions } from '../apps/bench/cluster.js';
+import type { BenchStoreOptions } from '../apps/bench/store.js';
+import { withInvocation } from '../apps/terminal/call.js';
+import { printNotice } from '../apps/terminal/report.js';
+import { onSignals } from '../apps/terminal/signals.js';
 import { type Address, formatAddress } from '../client/address.js';
 import { deletePrefix } from '../client/db/prefixes.js';
 import { useLogin } from '../client/login.js';
 import { useTls } from '../client/tls.js';
-import { withInvocation } from '../terminal/call.js';
-import { printNotice } from '../terminal/report.js';
-import { onSignals } from '../terminal/signals.js';
 import { terminalPaint } from './display/style.js';
 import { withCluster } from './verbs/cluster.js';
 

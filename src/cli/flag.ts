@@ -1,8 +1,10 @@
-/** Makes commander's options, among them those for the rows of src/config/option-table.ts, and reads their values. */
+/**
+ * Makes commander's options, among them those for the rows of src/core/config/option-table.ts, and reads their values.
+ */
 import { type Command, Option } from 'commander';
+import { CliError } from '../apps/terminal/report.js';
 import { formatAddress } from '../client/address.js';
-import { type OptionRow, type OptionTable, type OptionValues, optionGroups } from '../config/option-table.js';
-import { CliError } from '../terminal/report.js';
+import { type OptionRow, type OptionTable, type OptionValues, optionGroups } from '../core/config/option-table.js';
 import * as values from './values.js';
 
 /** Parses the value of a flag. `before` is the previous value of a flag that the user may repeat. */

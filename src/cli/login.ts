@@ -4,22 +4,22 @@
  * contain one.
  *
  * Commands need no user or password on the machine of a node, if they may read its data directory
- * (src/server/users/local-admin.ts).
+ * (src/node/server/users/local-admin.ts).
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { emptySettingsWarning, loginVariables } from '../base/empty-settings.js';
-import { trimPassword, trimToken } from '../base/secret-text.js';
+import { CliError, printNotice } from '../apps/terminal/report.js';
 import { type Address, defaultAddress, isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { type Login, useLogin } from '../client/login.js';
 import { defaultTls, setNodeTlsLookup, type TlsOptions, useTls } from '../client/tls.js';
 import { databasesOf } from '../client/url.js';
-import { mayBeLocked } from '../env/locks/directory-lock.js';
-import { hasInterfaceAddress } from '../env/real-network.js';
-import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
-import { CliError, printNotice } from '../terminal/report.js';
+import { emptySettingsWarning, loginVariables } from '../shared/base/empty-settings.js';
+import { trimPassword, trimToken } from '../shared/base/secret-text.js';
+import { mayBeLocked } from '../shared/env/locks/directory-lock.js';
+import { hasInterfaceAddress } from '../shared/env/real-network.js';
+import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../shared/protocol/local-admin.js';
 import { flag } from './flag.js';
 import { askSecret } from './password-input.js';
 import { clusterIn, defaultDataDir } from './serve/data-directories.js';

@@ -3,10 +3,10 @@
  *
  * ## Parts
  *
- * program.ts defines the command line; flag.ts derives a node's flags from src/config/option-table.ts. serve/ runs a
- * node (node.ts) or a supervised cluster on this machine (up.ts). shell/ is `distributed cli` (terminal.ts or pipe.ts,
- * over cluster-client.ts). verbs/ has the commands for shell scripts. display/ lays out text for a terminal. admin/
- * shows and changes a cluster, its users and certificates. Benchmarks are in src/bench.
+ * program.ts defines the command line; flag.ts derives a node's flags from src/core/config/option-table.ts. serve/ runs
+ * a node (node.ts) or a supervised cluster on this machine (up.ts). shell/ is `distributed cli` (terminal.ts or
+ * pipe.ts, over cluster-client.ts). verbs/ has the commands for shell scripts. display/ lays out text for a terminal.
+ * admin/ shows and changes a cluster, its users and certificates. Benchmarks are in src/apps/bench.
  *
  * ## Invariants
  *
@@ -21,4 +21,4 @@ import '../../scripts/node-version.mjs';
 process.on('SIGUSR1', () => {});
 
 // With `import()`, node-version.mjs can first report a version of Node.js that is too old to load the program.
-void import('../env/package-files.js').then(({ entryPoint }) => import(entryPoint('cli/start').href));
+void import('../shared/env/package-files.js').then(({ entryPoint }) => import(entryPoint('cli/start').href));

@@ -1,6 +1,6 @@
 /** The layout of `distributed --help`: examples first, then the commands and a node's options, both in groups. */
 import type { Command, Help, Option } from 'commander';
-import { optionGroups } from '../config/option-table.js';
+import { optionGroups } from '../core/config/option-table.js';
 
 const examples = `Examples:
   distributed up                               starts three nodes on this machine, and the CLI

@@ -1,8 +1,8 @@
 /** Reads a password from standard input: from a terminal, which does not show it, or from a pipe. */
 import { createInterface, type Key } from 'node:readline';
 import { Writable } from 'node:stream';
-import { asUtf8, BadText, decodeText } from '../base/text.js';
-import { CliError, printNotice } from '../terminal/report.js';
+import { CliError, printNotice } from '../apps/terminal/report.js';
+import { asUtf8, BadText, decodeText } from '../shared/base/text.js';
 import { eraseIfDumb } from './dumb-terminal.js';
 
 /** Far more than any password has. Input without an end must not fill the memory. */

@@ -6,9 +6,9 @@ async function start(): Promise<void> {
   isolateOutputs(process.argv[2] === 'lock' || process.argv[2] === 'register');
   closeLostTerminalAtExit();
   const { run } = await import('./program.js');
-  const { detectInvocation } = await import('../terminal/call.js');
-  const { watchOutputs, flushOutput } = await import('../terminal/report.js');
-  const { ignoreHangup } = await import('../terminal/signals.js');
+  const { detectInvocation } = await import('../apps/terminal/call.js');
+  const { watchOutputs, flushOutput } = await import('../apps/terminal/report.js');
+  const { ignoreHangup } = await import('../apps/terminal/signals.js');
   detectInvocation();
   watchOutputs();
   ignoreHangup();

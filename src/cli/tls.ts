@@ -1,14 +1,14 @@
 /** Turns the TLS flags of a node, and of the commands that connect to one, into TLS settings. */
 import type { Command, Option } from 'commander';
-import { emptySettingsWarning, tlsVariables } from '../base/empty-settings.js';
+import { CliError, printNotice } from '../apps/terminal/report.js';
 import { isLoopback } from '../client/address.js';
 import { useTls } from '../client/tls.js';
-import type { launchOptionTable, OptionValues } from '../config/option-table.js';
-import { NodeError, type NodeLog } from '../config/options.js';
-import { CredentialError, readCaCertificates, readCertAndKey } from '../env/tls/credentials.js';
-import type { RealTls } from '../env/tls/real-tls.js';
-import { makeTls as makeNodeTls, type NodeTls, policyOf } from '../server/tls.js';
-import { CliError, printNotice } from '../terminal/report.js';
+import type { launchOptionTable, OptionValues } from '../core/config/option-table.js';
+import { NodeError, type NodeLog } from '../core/config/options.js';
+import { makeTls as makeNodeTls, type NodeTls, policyOf } from '../node/server/tls.js';
+import { emptySettingsWarning, tlsVariables } from '../shared/base/empty-settings.js';
+import { CredentialError, readCaCertificates, readCertAndKey } from '../shared/env/tls/credentials.js';
+import type { RealTls } from '../shared/env/tls/real-tls.js';
 import { flag } from './flag.js';
 import * as values from './values.js';
 

@@ -13,11 +13,11 @@ import {
   parseAddress,
 } from '../client/address.js';
 import { isUrl, parseUrl } from '../client/url.js';
-import type { PeerAddress } from '../config/options.js';
-import { isPortUrl, portUrlForm } from '../protocol/address.js';
-import { cacheListForm, isCacheList } from '../protocol/cluster.js';
-import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
-import { bytesByUnit, parseSize } from '../protocol/size.js';
+import type { PeerAddress } from '../core/config/options.js';
+import { isPortUrl, portUrlForm } from '../shared/protocol/address.js';
+import { cacheListForm, isCacheList } from '../shared/protocol/cluster.js';
+import { isMasterName, masterNameForm } from '../shared/protocol/sentinel.js';
+import { bytesByUnit, parseSize } from '../shared/protocol/size.js';
 import { hasUnit, parseDuration } from './duration.js';
 
 /** Returns a parser for a whole number in [min, max]. */

@@ -2,8 +2,8 @@
 
 import { isIPv4, isIPv6 } from 'node:net';
 import { inspect } from 'node:util';
-import { recognizeAcrossCopies } from '../base/error-brand.js';
-import { formatAddress, isLoopback, type Address as PlainAddress, readAddress } from '../protocol/address.js';
+import { recognizeAcrossCopies } from '../shared/base/error-brand.js';
+import { formatAddress, isLoopback, type Address as PlainAddress, readAddress } from '../shared/protocol/address.js';
 import type { TlsOptions } from './tls.js';
 
 export { formatAddress, isLoopback };

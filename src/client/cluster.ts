@@ -1,11 +1,13 @@
-/** Asks a cluster for its membership, or to change it (src/protocol/cluster.ts). It finds the leader by itself. */
+/**
+ * Asks a cluster for its membership, or to change it (src/shared/protocol/cluster.ts). It finds the leader by itself.
+ */
 import {
   ClusterFormatError,
   type ClusterRequest,
   encodeRequest,
   type Fields,
   parseReply,
-} from '../protocol/cluster.js';
+} from '../shared/protocol/cluster.js';
 import { type Address, formatAddress, parseAddress } from './address.js';
 import { ask, Connection, NoReply } from './connection.js';
 

@@ -1,9 +1,9 @@
 /** Classifies a line before it is sent: whether a client may send it twice, and what it does to a transaction. */
 
-import { CommandSet } from '../protocol/command-sets/command-set.js';
-import { popsWithTimeoutFirst, popsWithTimeoutLast, streamReads } from '../protocol/command-sets/execution.js';
-import { CommandClass } from '../protocol/commands.js';
-import { lineCommands } from '../protocol/line-commands.js';
+import { CommandSet } from '../shared/protocol/command-sets/command-set.js';
+import { popsWithTimeoutFirst, popsWithTimeoutLast, streamReads } from '../shared/protocol/command-sets/execution.js';
+import { CommandClass } from '../shared/protocol/commands.js';
+import { lineCommands } from '../shared/protocol/line-commands.js';
 
 /**
  * - `write`: may change something, so the CLI must not send it twice without a sequence. Unknown commands count as

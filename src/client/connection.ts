@@ -4,7 +4,7 @@
  */
 import type { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers';
-import { databaseForm, isDatabase } from '../protocol/databases.js';
+import { databaseForm, isDatabase } from '../shared/protocol/databases.js';
 import { type Address, formatAddress } from './address.js';
 import { type ErrorReply, explainSelect, isErrorReply, parseError } from './error-reply.js';
 import { encodeLine } from './line-codec.js';

@@ -1,6 +1,6 @@
 /** Parses `ERR code text` and `UNKNOWN code text`. Callers branch on the result, never on the text. */
-import { messages } from '../protocol/commands.js';
-import { noDatabases } from '../protocol/databases.js';
+import { messages } from '../shared/protocol/commands.js';
+import { noDatabases } from '../shared/protocol/databases.js';
 
 export interface ErrorReply {
   /** The whole reply, to show to the user. */

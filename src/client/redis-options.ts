@@ -3,7 +3,7 @@
  * docs/reference/redis.md gives the reason for each setting. This file imports neither package.
  */
 import type { checkServerIdentity } from 'node:tls';
-import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
+import { isMasterName, masterNameForm } from '../shared/protocol/sentinel.js';
 import { argumentError, checkNames } from './db/arguments.js';
 import { type Addresses, type ConnectOptions, resolveCluster } from './db/connect.js';
 import { hookOption, isVersion5, mayReconnect, subclassedClient } from './ioredis-setup.js';

@@ -11,7 +11,7 @@
  */
 
 import { setImmediate } from 'node:timers';
-import { parseStatus, type Status } from '../protocol/status.js';
+import { parseStatus, type Status } from '../shared/protocol/status.js';
 import type { Address } from './address.js';
 import { Connection, longestTimerMs } from './connection.js';
 

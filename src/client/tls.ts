@@ -7,7 +7,7 @@ import {
   createSecureContext,
   type SecureContext,
 } from 'node:tls';
-import { describeNonPem, pemText } from '../base/secret-text.js';
+import { describeNonPem, pemText } from '../shared/base/secret-text.js';
 
 /** TLS settings. Certificates and keys are the contents of PEM files, as text or bytes. */
 export interface TlsOptions {

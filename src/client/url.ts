@@ -1,5 +1,5 @@
 /** Parses Redis URLs: `redis[s]://[[user]:password@]host[:port][/database]`. */
-import { databaseForm, isDatabase } from '../protocol/databases.js';
+import { databaseForm, isDatabase } from '../shared/protocol/databases.js';
 import { type Address, AddressError } from './address.js';
 
 export const isUrl = (text: unknown): text is string => typeof text === 'string' && /^rediss?:\/\//i.test(text);

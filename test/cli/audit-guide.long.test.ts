@@ -3,11 +3,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
-import { installProgram, pathWith, shell } from '../deploy/programs.js';
 import { newestVersion } from '../redis/server.js';
 import { Cluster, hangMs, until } from '../support/cluster.js';
 import { addGuideUser } from '../support/guide-user.js';
 import { read, root } from '../support/sources.js';
+import { installProgram, pathWith, shell } from '../system/deploy/programs.js';
 
 const guide = read('docs/guides/audit-and-roll-back.md');
 const blocksOf = (language: string): string[] =>

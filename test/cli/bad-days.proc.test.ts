@@ -92,7 +92,7 @@ it.each([
 ])('on %s, a program with only its input on the terminal ignores SIGHUP: %s', async (platform, ignores) => {
   const cwd = folder();
   const program = `Object.defineProperty(process, 'platform', { value: '${platform}' });
-    (await import('${root}/dist/terminal/signals.js')).ignoreHangup();
+    (await import('${root}/dist/apps/terminal/signals.js')).ignoreHangup();
     process.kill(process.pid, 'SIGHUP');
     (await import('node:fs')).writeFileSync('survived', '');`;
   writeFileSync(join(cwd, 'main.mjs'), program);

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { start as startMigration } from '../apps/transfer/follow/servers.js';
 import {
   Cluster,
   type Exit,
@@ -15,7 +16,6 @@ import {
   until,
 } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
-import { start as startMigration } from '../transfer/follow/servers.js';
 import { childrenOf, isRunning, PseudoTerminal } from './pseudo-terminal.js';
 
 const script = fileURLToPath(new URL('break-outputs.py', import.meta.url));

@@ -6,7 +6,7 @@ import {
   invocationOf,
   noteCluster,
   withInvocation,
-} from '../../src/terminal/call.js';
+} from '../../src/apps/terminal/call.js';
 
 const shell = '/usr/local/bin:/usr/bin';
 const caller = {

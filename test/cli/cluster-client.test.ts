@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { ClusterClient, type ClusterClientHandlers } from '../../src/cli/shell/cluster-client.js';
 import { parseAddress } from '../../src/client/address.js';
-import { seeded } from '../sim/seeded.js';
 import { until } from '../support/cluster.js';
+import { seeded } from '../testing/sim/seeded.js';
 import { FakeNode, type FakeState } from './fake-node.js';
 
 const nodes: FakeNode[] = [];

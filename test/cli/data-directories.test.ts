@@ -2,12 +2,12 @@ import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { dataDirOfUp, nodeDirOf } from '../../src/cli/serve/data-directories.js';
-import { realDisk } from '../../src/env/real-disk.js';
-import { writeBootstrap } from '../../src/log/bootstrap-record.js';
-import { createMeta, IDENTITY_BYTES } from '../../src/log/meta.js';
-import type { LogOptions } from '../../src/log/types.js';
-import { firstStartObstacle } from '../../src/replica/first-start.js';
-import { crc32c } from '../../src/store/crc32c.js';
+import { writeBootstrap } from '../../src/core/log/bootstrap-record.js';
+import { createMeta, IDENTITY_BYTES } from '../../src/core/log/meta.js';
+import type { LogOptions } from '../../src/core/log/types.js';
+import { firstStartObstacle } from '../../src/core/replica/first-start.js';
+import { crc32c } from '../../src/core/store/crc32c.js';
+import { realDisk } from '../../src/shared/env/real-disk.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { fake } from '../support/fake.js';
 

@@ -5,8 +5,8 @@ import { coloured, uncoloured } from '../../src/cli/display/style.js';
 import { adviceFor } from '../../src/cli/shell/advice.js';
 import { familyNames, localHelp } from '../../src/cli/shell/help.js';
 import { replyLines } from '../../src/cli/shell/reply.js';
-import { messages } from '../../src/protocol/commands.js';
-import { lineCommands } from '../../src/protocol/line-commands.js';
+import { messages } from '../../src/shared/protocol/commands.js';
+import { lineCommands } from '../../src/shared/protocol/line-commands.js';
 
 const view = (width: number) => ({ width, paint: uncoloured });
 const shown = (command: string, reply: string, width = 80) => replyLines(command, reply, view(width)).join('\n');

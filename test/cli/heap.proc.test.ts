@@ -9,7 +9,7 @@ import { expect, it } from 'vitest';
 const program = `
   import { setTimeout } from 'node:timers/promises';
   import { boundGarbage, collectWhenQuiet } from './dist/cli/serve/heap.js';
-  import { collectGarbage } from './dist/env/memory.js';
+  import { collectGarbage } from './dist/shared/env/memory.js';
   boundGarbage(64 * 2 ** 20);
   if (process.argv[1] === 'quiet') collectWhenQuiet();
   let buffers = Array.from({ length: 24 }, () => Buffer.alloc(2 ** 20, 1));

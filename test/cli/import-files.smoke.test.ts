@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from 'vitest';
-import { etcdKeys, fileKeys, jsonLines } from '../../src/transfer/files.js';
-import { reasons } from '../../src/transfer/source.js';
+import { etcdKeys, fileKeys, jsonLines } from '../../src/apps/transfer/files.js';
+import { reasons } from '../../src/apps/transfer/source.js';
 import { savedForms } from '../support/saved-forms.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'distributed-import-'));

@@ -1,6 +1,6 @@
 /** The decoder for the replies of the Redis that `distributed import` reads. */
 import { expect, it } from 'vitest';
-import { Failure, ReplyDecoder } from '../../src/protocol/resp-client.js';
+import { Failure, ReplyDecoder } from '../../src/shared/protocol/resp-client.js';
 
 const text = '+OK\r\n*4\r\n*0\r\n*2\r\n$4\r\n\r\n*1\r\n*1\r\n:-2\r\n$-1\r\n$0\r\n\r\n-ERR no\r\n*-1\r\n$2\r\nab\r\n';
 const replies = ['OK', [[], ['\r\n*1', [-2]], null, ''], new Failure('ERR no'), null, 'ab'];

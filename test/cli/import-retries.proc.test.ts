@@ -1,9 +1,9 @@
 /** What `distributed import` sends again, and when it gives up, on scripted nodes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { writeLarge } from '../../src/apps/transfer/large-writes.js';
 import { parseAddress } from '../../src/client/address.js';
-import { messages } from '../../src/protocol/commands.js';
-import { writeLarge } from '../../src/transfer/large-writes.js';
+import { messages } from '../../src/shared/protocol/commands.js';
 import { freePort, runProgram, until } from '../support/cluster.js';
 import { FakeNode } from './fake-node.js';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
-import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
+import { type RespValue, respValue } from '../../src/shared/protocol/resp-client.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 import { spawnRedis } from '../redis/redis-server.js';

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { noNodeMessage, printNotice } from '../../src/apps/terminal/report.js';
 import { sendAcl } from '../../src/cli/admin/user.js';
-import { noNodeMessage, printNotice } from '../../src/terminal/report.js';
 import { freePort } from '../support/cluster.js';
 
 it('says how to start a cluster only if nothing listens at the default addresses', () => {

@@ -279,7 +279,7 @@ describe('a fresh clone', () => {
     );
     expect(start.stderr).not.toContain('died');
     const forPage = [
-      'dist/ui/page',
+      'dist/apps/ui/page',
       'dist/cjs',
       'build/tools',
       ...['vite', 'preact', 'uplot', 'playwright-core'].map((name) => `node_modules/${name}`),

@@ -41,8 +41,8 @@ for (const name of targets) for (const ending of ['.wasm', '.wat']) writeFileSyn
 
 const pageBuild = `
 import { mkdirSync, writeFileSync } from 'node:fs';
-mkdirSync('dist/ui/page', { recursive: true });
-for (const name of ['index.html', 'page.js', 'page.css', 'licenses.md']) writeFileSync('dist/ui/page/' + name, 'made');
+mkdirSync('dist/apps/ui/page', { recursive: true });
+for (const name of ['index.html', 'page.js', 'page.css', 'licenses.md']) writeFileSync('dist/apps/ui/page/' + name, 'made');
 `;
 
 const bundleBuild = `
@@ -61,7 +61,7 @@ console.log(answer);
 function project(): string {
   const folder = temporaryDirectory();
   folders.push(folder);
-  for (const path of ['scripts', 'src/cli', 'src/ui/page', 'assembly', 'tools'])
+  for (const path of ['scripts', 'src/cli', 'src/apps/ui/page', 'assembly', 'tools'])
     mkdirSync(join(folder, path), { recursive: true });
   for (const name of [
     'distributed',
@@ -79,7 +79,7 @@ function project(): string {
     'package.json',
     'package-lock.json',
     'tools/tsconfig.json',
-    'src/protocol/needs.ts',
+    'src/shared/protocol/needs.ts',
     ...numberTables,
   ])
     cpSync(join(root, path), join(folder, path));
@@ -187,11 +187,11 @@ describe('prepare', () => {
   it('builds the web UI and the CommonJS library only on request, as separate steps', async () => {
     const folder = project();
     await prepare(folder, '--runtime');
-    const extras = () => ['dist/ui/page', 'dist/cjs'].map((path) => existsSync(join(folder, path)));
+    const extras = () => ['dist/apps/ui/page', 'dist/cjs'].map((path) => existsSync(join(folder, path)));
     expect(extras()).toEqual([false, false]);
     const ofPage = ['build: compiled the page', 'build: compiling the page', 'prepare: building'];
     expect(linesOf(await prepare(folder, '--page'))).toEqual(ofPage);
-    writeFileSync(join(folder, 'src/ui/page/main.tsx'), '// new\n');
+    writeFileSync(join(folder, 'src/apps/ui/page/main.tsx'), '// new\n');
     expect(linesOf(await prepare(folder, '--page'))).toEqual(ofPage);
     appendFileSync(join(folder, 'src/cli/main.ts'), '// changed\n');
     await prepare(folder, '--runtime');
@@ -231,7 +231,7 @@ describe('prepare', () => {
   it('rebuilds the kernel after a change of a table only if its constants have changed', async () => {
     const folder = project();
     const prepareAfter = async (table: string, line: string) => {
-      appendFileSync(join(folder, `src/protocol/${table}.ts`), line);
+      appendFileSync(join(folder, `src/shared/protocol/${table}.ts`), line);
       expect(await prepare(folder, '--runtime')).toMatchObject({ code: 0 });
       return kernels(folder);
     };

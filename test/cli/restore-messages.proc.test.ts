@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { decodeBackup } from '../../src/replica/backup/transfer.js';
+import { decodeBackup } from '../../src/core/replica/backup/transfer.js';
 import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
 
 it('restore names the date at which the backup was saved', async () => {

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { quote } from '../../src/base/quote.js';
 import { adviceFor } from '../../src/cli/shell/advice.js';
 import { Script } from '../../src/cli/shell/script.js';
+import { quote } from '../../src/shared/base/quote.js';
 import { cpuMs, minRatio } from '../support/windows.js';
 import { fakeNode, ScriptRun } from './script-run.js';
 

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { afterEach, expect, it, vi } from 'vitest';
-import { Spool } from '../../src/transfer/spool.js';
+import { Spool } from '../../src/apps/transfer/spool.js';
 import { temporaryDirectory } from '../support/cluster.js';
 
 afterEach(() => void vi.unstubAllEnvs());

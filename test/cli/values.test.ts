@@ -4,7 +4,7 @@ import { momentAt, period } from '../../src/cli/data/moment.js';
 import { loopbackNameWarning, unreachablePeerWarning } from '../../src/cli/serve/node.js';
 import * as values from '../../src/cli/values.js';
 import { formatAddress, isLoopback, parseAddress } from '../../src/client/address.js';
-import { flagsToListenAt, flagsToMatchAddress } from '../../src/config/options.js';
+import { flagsToListenAt, flagsToMatchAddress } from '../../src/core/config/options.js';
 
 describe('values of flags', () => {
   it('may be durations with a unit', () => {

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { type Db, defineTable, type Lock, type TransactionOptions, unchecked } from '../../src/client/client.js';
-import { type SimCluster, simulate } from '../../src/sim/sim.js';
+import { type SimCluster, simulate } from '../../src/testing/sim/sim.js';
 
 const callsEach = 3;
 const workMs = 60;

@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type Db } from '../../src/client/client.js';
-import { startTestServer, type TestServer } from '../../src/test-server/test-server.js';
+import { startTestServer, type TestServer } from '../../src/testing/test-server/test-server.js';
 import { inCluster, tapped, track } from './coordination/support.js';
 import { rejectionOf } from './transactions/support.js';
 

@@ -7,7 +7,7 @@ import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { parseAddress } from '../../src/client/address.js';
 import { Client, ConnectionLost } from '../../src/client/client.js';
-import { PortStream } from '../../src/embed/port-stream.js';
+import { PortStream } from '../../src/node/embed/port-stream.js';
 import { FakeNode } from '../cli/fake-node.js';
 import { until } from '../support/cluster.js';
 

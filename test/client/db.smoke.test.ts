@@ -1,7 +1,7 @@
 /** The calls of a `connect` client (docs/reference/client.md), against simulated nodes. */
 import { describe, expect, it } from 'vitest';
 import { connect, type Db } from '../../src/client/client.js';
-import { type SimCluster, type SimulateOptions, simulate } from '../../src/sim/sim.js';
+import { type SimCluster, type SimulateOptions, simulate } from '../../src/testing/sim/sim.js';
 
 async function withDb(test: (db: Db, cluster: SimCluster) => Promise<void>, options: SimulateOptions = {}) {
   await simulate({ nodes: 1, ...options }, async (cluster) => {

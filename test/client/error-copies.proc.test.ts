@@ -2,13 +2,13 @@
 import { createRequire } from 'node:module';
 import { expect, it } from 'vitest';
 import * as client from '../../src/client/client.js';
-import * as embed from '../../src/embed/embed.js';
+import * as embed from '../../src/node/embed/embed.js';
 
 type ErrorClass = new (text: string) => Error;
 
 it('each exported error class recognizes its errors from another copy of the package, and no others', () => {
   const load = createRequire(import.meta.url);
-  const copy = { ...load('../../dist/cjs/client/client.js'), ...load('../../dist/cjs/embed/embed.js') };
+  const copy = { ...load('../../dist/cjs/client/client.js'), ...load('../../dist/cjs/node/embed/embed.js') };
   const exported = Object.entries({ ...client, ...embed }) as unknown as [string, ErrorClass][];
   const classes = exported.filter(([, value]) => value.prototype instanceof Error);
   expect(classes.length).toBeGreaterThanOrEqual(7);

@@ -1,7 +1,7 @@
 /** Replies that share a code on the wire. */
 import { expect, it } from 'vitest';
 import { isErrorReply, parseError } from '../../src/client/error-reply.js';
-import { messages } from '../../src/protocol/commands.js';
+import { messages } from '../../src/shared/protocol/commands.js';
 
 it('assigns subcodes to exactly the listed protocol errors', () => {
   const subcodes = Object.entries(messages)

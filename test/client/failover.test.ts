@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest';
 import { Call } from '../../src/client/core/call.js';
 import type { Platform } from '../../src/client/core/platform.js';
 import { Db, startEngine } from '../../src/client/db/db.js';
-import { clientPlatform } from '../../src/sim/client-platform.js';
-import { type SimCluster, type SimNode, simulate } from '../../src/sim/sim.js';
+import { clientPlatform } from '../../src/testing/sim/client-platform.js';
+import { type SimCluster, type SimNode, simulate } from '../../src/testing/sim/sim.js';
 
 async function leaderAndFollower(cluster: SimCluster): Promise<[SimNode, SimNode]> {
   const leader = await cluster.leader();

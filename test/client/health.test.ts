@@ -2,7 +2,7 @@
 import { type EventEmitter, once } from 'node:events';
 import { expect, it } from 'vitest';
 import type { Db } from '../../src/client/client.js';
-import { simulate } from '../../src/sim/sim.js';
+import { simulate } from '../../src/testing/sim/sim.js';
 import { isolate, tapped } from './coordination/support.js';
 
 function eventsOf(db: Db): string[] {

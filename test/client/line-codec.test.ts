@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { quote } from '../../src/base/quote.js';
 import { encodeLine, parseReply, ServerError, type Word } from '../../src/client/line-codec.js';
 import { LineSplitter } from '../../src/client/lines.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { Harness, testOptions } from '../store/harness.js';
+import { JsStore } from '../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../src/core/store/wasm-store.js';
+import { quote } from '../../src/shared/base/quote.js';
+import { Harness, testOptions } from '../core/store/harness.js';
 import { cpuMs, minRatio } from '../support/windows.js';
 
 /** Sends a command to a store like a node, and returns its reply. */

@@ -1,9 +1,9 @@
 /** A `connect` client whose request keeps a node's thread busy for a long time, in simulated time. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Db } from '../../src/client/client.js';
-import { Activity } from '../../src/executor/activity/activity.js';
-import { runTask, scriptTask } from '../../src/executor/long/task.js';
-import type { SimCluster, SimNode } from '../../src/sim/sim.js';
+import { Activity } from '../../src/execution/executor/activity/activity.js';
+import { runTask, scriptTask } from '../../src/execution/executor/long/task.js';
+import type { SimCluster, SimNode } from '../../src/testing/sim/sim.js';
 import { inCluster, tapped, track } from './coordination/support.js';
 
 const patient = { timeoutMs: 120_000 };

@@ -1,7 +1,7 @@
 /** A client beside node 1, which is 70 ms from the other nodes. */
 import { expect, it } from 'vitest';
-import { calm } from '../../src/sim/network.js';
-import type { SimCluster } from '../../src/sim/sim.js';
+import { calm } from '../../src/testing/sim/network.js';
+import type { SimCluster } from '../../src/testing/sim/sim.js';
 import { inCluster, tapped } from './coordination/support.js';
 
 /** Returns a client that has moved on from node 1, which is down. */

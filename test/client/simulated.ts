@@ -1,8 +1,8 @@
 /** A `connect` client on a simulated node. */
 import type { Platform } from '../../src/client/core/platform.js';
 import { Db, type DbOptions, startEngine } from '../../src/client/db/db.js';
-import { clientPlatform } from '../../src/sim/client-platform.js';
-import { simulate } from '../../src/sim/sim.js';
+import { clientPlatform } from '../../src/testing/sim/client-platform.js';
+import { simulate } from '../../src/testing/sim/sim.js';
 
 /** After `loseReply`, the connection breaks when the next reply arrives. */
 export async function withDb(

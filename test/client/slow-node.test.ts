@@ -1,11 +1,11 @@
 /** A client whose node becomes slow. tools/sim/recovery.ts covers plain calls and locks. */
 import { expect, it, vi } from 'vitest';
-import { memberWarnings } from '../../src/base/member-warnings.js';
 import { defineTable, unchecked } from '../../src/client/client.js';
 import type { Db, DbOptions } from '../../src/client/db/db.js';
-import type { NodeRuntime } from '../../src/server/main.js';
-import { calm } from '../../src/sim/network.js';
-import type { SimCluster, SimNode } from '../../src/sim/sim.js';
+import type { NodeRuntime } from '../../src/node/server/main.js';
+import { memberWarnings } from '../../src/shared/base/member-warnings.js';
+import { calm } from '../../src/testing/sim/network.js';
+import type { SimCluster, SimNode } from '../../src/testing/sim/sim.js';
 import { latePackets, slowdowns } from '../../tools/sim/faults/slow-members.js';
 import { collect, inCluster, redis, tapped } from './coordination/support.js';
 

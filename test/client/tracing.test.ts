@@ -4,7 +4,7 @@ import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { inspect } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import type { Trace } from '../../src/client/client.js';
-import { simulate } from '../../src/sim/sim.js';
+import { simulate } from '../../src/testing/sim/sim.js';
 
 function listen(name: string, event: string, listener: (trace: Trace) => void): void {
   const args = [`tracing:distributed:${name}:${event}`, (trace: unknown) => listener(trace as Trace)] as const;

@@ -2,16 +2,16 @@
  * Requests with very many arguments: they get their usual replies, and no node's own thread holds an object for each.
  */
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { sha1 } from '../../src/env/sha1.js';
-import { Forwarder } from '../../src/executor/forwarder.js';
-import { runTask, scriptTask } from '../../src/executor/long/task.js';
-import { itemsPerSlice } from '../../src/executor/pause.js';
-import { RoundScheduler } from '../../src/executor/round-scheduler.js';
-import { Serving } from '../../src/server/clients/serving.js';
-import { PubSub } from '../../src/server/pubsub/pubsub.js';
-import { maxArgs } from '../../src/store/packed-args.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { array, Queues } from '../commands/collections/queues.js';
+import { maxArgs } from '../../src/core/store/packed-args.js';
+import { WasmStore } from '../../src/core/store/wasm-store.js';
+import { Forwarder } from '../../src/execution/executor/forwarder.js';
+import { runTask, scriptTask } from '../../src/execution/executor/long/task.js';
+import { itemsPerSlice } from '../../src/execution/executor/pause.js';
+import { RoundScheduler } from '../../src/execution/executor/round-scheduler.js';
+import { Serving } from '../../src/node/server/clients/serving.js';
+import { PubSub } from '../../src/node/server/pubsub/pubsub.js';
+import { sha1 } from '../../src/shared/env/sha1.js';
+import { array, Queues } from '../execution/commands/collections/queues.js';
 
 const many = maxArgs + 1;
 const keys = (count: number): string => Array.from({ length: count }, (_, i) => `k${i}`).join(' ');

@@ -5,12 +5,12 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { denialOf } from '../../src/commands/commands.js';
-import { bitsOfRule, commandsNamed, redisCategories } from '../../src/protocol/command-rules.js';
-import { redisRows } from '../../src/protocol/redis-commands.js';
-import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
-import { newUser, permissionsOf, type User } from '../../src/replica/users/record.js';
-import { applyRules } from '../../src/replica/users/rules.js';
+import { newUser, permissionsOf, type User } from '../../src/core/replica/users/record.js';
+import { applyRules } from '../../src/core/replica/users/rules.js';
+import { denialOf } from '../../src/execution/commands/commands.js';
+import { bitsOfRule, commandsNamed, redisCategories } from '../../src/shared/protocol/command-rules.js';
+import { redisRows } from '../../src/shared/protocol/redis-commands.js';
+import { type RespValue, respValue } from '../../src/shared/protocol/resp-client.js';
 import { Cluster, freePort } from '../support/cluster.js';
 import { request } from './fixtures.js';
 import { RespConnection } from './play.js';

@@ -7,9 +7,9 @@
  */
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { showDouble } from '../../src/commands/numbers/scores.js';
-import { showNumber } from '../../src/lua/values.js';
-import { Dice } from '../store/dice.js';
+import { showDouble } from '../../src/execution/commands/numbers/scores.js';
+import { showNumber } from '../../src/execution/lua/values.js';
+import { Dice } from '../core/store/dice.js';
 import { Cluster, freePort } from '../support/cluster.js';
 import { escaped, longRequest, type Protocol, request, wordText } from './fixtures.js';
 import { families } from './generators/families.js';
@@ -287,7 +287,7 @@ function withoutBlockingScript(step: RandomStep): RandomStep {
   return words.some((word) => /^(b[lrz]m?pop.*|blmove|block)$/i.test(word)) ? { ...step, words } : step;
 }
 
-/** Unlike Redis, a node refuses FLUSHDB after a refused SELECT. test/server/databases.test.ts covers that. */
+/** Unlike Redis, a node refuses FLUSHDB after a refused SELECT. test/node/server/databases.test.ts covers that. */
 function withoutRefusedFlush(steps: readonly RandomStep[]): RandomStep[] {
   const isNamed = ({ words }: RandomStep, name: string) => words[0]?.toLowerCase() === name;
   const first = steps.findIndex((step) => isNamed(step, 'select') && !/^(\d|1[0-5])$/.test(step.words[1] ?? ''));

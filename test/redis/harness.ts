@@ -1,8 +1,8 @@
 /** A store alone, on which all commands of RESP connections work that the kernel executes. */
-import { defaultLimits, type StoreLimits } from '../../src/store/store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { Harness, testOptions } from '../store/harness.js';
-import { atVersion } from '../store/rounds.js';
+import { defaultLimits, type StoreLimits } from '../../src/core/store/store.js';
+import { WasmStore } from '../../src/core/store/wasm-store.js';
+import { Harness, testOptions } from '../core/store/harness.js';
+import { atVersion } from '../core/store/rounds.js';
 
 /** Its wall clock goes on like log time, as a leader's does. */
 class Clocked extends Harness {

@@ -1,7 +1,7 @@
 /** What a connection gets does not depend on how its requests were cut into chunks. */
 import { expect, it } from 'vitest';
-import { redisCommands } from '../../src/protocol/redis-commands.js';
-import { Dice } from '../store/dice.js';
+import { redisCommands } from '../../src/shared/protocol/redis-commands.js';
+import { Dice } from '../core/store/dice.js';
 import { fixtureFiles, readCases, requestOf } from './fixtures.js';
 import { withSteps } from './harness.js';
 

@@ -1,7 +1,7 @@
 /** Replies of the Redis commands as lines, and what the client makes of them. */
 import { expect, it } from 'vitest';
 import { parseReply, ServerError } from '../../src/client/line-codec.js';
-import { lineReply } from '../../src/commands/replies/line-reply.js';
+import { lineReply } from '../../src/execution/commands/replies/line-reply.js';
 import {
   double,
   Failure,
@@ -13,7 +13,7 @@ import {
   Resp3Scalar,
   Status,
   VerbatimText,
-} from '../../src/commands/replies/reply.js';
+} from '../../src/execution/commands/replies/reply.js';
 
 it.each<[Reply, string, string]>([
   [ok, 'OK', 'text'],

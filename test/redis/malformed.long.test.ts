@@ -3,10 +3,10 @@
  * whatever it says; none holds up a turn, and no memory is left behind.
  */
 import { expect, it } from 'vitest';
-import { StoreEvent, type StoreSink } from '../../src/store/store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { Dice } from '../store/dice.js';
-import { testOptions, textOf } from '../store/harness.js';
+import { StoreEvent, type StoreSink } from '../../src/core/store/store.js';
+import { WasmStore } from '../../src/core/store/wasm-store.js';
+import { Dice } from '../core/store/dice.js';
+import { testOptions, textOf } from '../core/store/harness.js';
 import { escaped, fixtureFiles, readCases, requestOf } from './fixtures.js';
 import { replyEnd } from './replies.js';
 

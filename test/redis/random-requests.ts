@@ -3,7 +3,7 @@
  * Left out is what differs on purpose (docs/reference/differences.md) or by chance: short TTLs, sizes
  * beyond the limits, and commands that one of both does not have.
  */
-import type { Dice } from '../store/dice.js';
+import type { Dice } from '../core/store/dice.js';
 import { key as familyKey, type Generator, type Make, perhaps, some, type Words } from './generators/generator.js';
 import type { LargeGenerator } from './generators/large.js';
 

@@ -3,7 +3,7 @@
  * replies just below and above 1, 8 and 64 MiB.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { respRequest } from '../../src/protocol/resp-client.js';
+import { respRequest } from '../../src/shared/protocol/resp-client.js';
 import { Cluster } from '../support/cluster.js';
 import { RespConnection } from './play.js';
 import { newestVersion } from './server.js';

@@ -1,9 +1,9 @@
 /** Blocked ioredis consumers with default settings, through a graceful restart of each node. */
 import { execFileSync } from 'node:child_process';
 import { expect, it, onTestFinished } from 'vitest';
-import { load } from '../soak/packages.js';
 import { Cluster, until } from '../support/cluster.js';
 import { root } from '../support/sources.js';
+import { load } from '../system/soak/packages.js';
 import { newestVersion } from './server.js';
 
 it('blocked consumers get every job once, and no error, during a rolling restart', async () => {

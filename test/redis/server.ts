@@ -1,5 +1,5 @@
 /** A cluster as a server that speaks RESP. */
-import { versions } from '../../src/store/store.js';
+import { versions } from '../../src/core/store/store.js';
 import { hangMs, type NodePlace, until } from '../support/cluster.js';
 
 /** A new cluster has all commands once its leader has seen that every member knows them. */

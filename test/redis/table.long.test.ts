@@ -1,8 +1,8 @@
-/** The rows in src/protocol/redis-rows/ against a real `redis-server`: COMMAND INFO, DOCS and GETKEYS. */
+/** The rows in src/shared/protocol/redis-rows/ against a real `redis-server`: COMMAND INFO, DOCS and GETKEYS. */
 import { expect, it } from 'vitest';
-import { encode, type Reply } from '../../src/commands/replies/reply.js';
-import { redisCommands } from '../../src/protocol/redis-commands.js';
-import { command } from '../../src/server/commands/help.js';
+import { encode, type Reply } from '../../src/execution/commands/replies/reply.js';
+import { command } from '../../src/node/server/commands/help.js';
+import { redisCommands } from '../../src/shared/protocol/redis-commands.js';
 import { freePort } from '../support/cluster.js';
 import { fake } from '../support/fake.js';
 import { request } from './fixtures.js';

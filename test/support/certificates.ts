@@ -12,8 +12,8 @@ import {
   X509CertificateGenerator,
 } from '@peculiar/x509';
 import { type CertificateAndKey, type CertificateSubject, issue, makeCa } from '../../src/cli/admin/certificates.js';
-import { type CredentialFiles, Credentials } from '../../src/env/tls/credentials.js';
-import { RealTls, type TlsPolicy } from '../../src/env/tls/real-tls.js';
+import { type CredentialFiles, Credentials } from '../../src/shared/env/tls/credentials.js';
+import { RealTls, type TlsPolicy } from '../../src/shared/env/tls/real-tls.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'distributed-certificates-'));
 process.once('exit', () => rmSync(directory, { recursive: true, force: true }));

@@ -1,10 +1,15 @@
 /** A Keyspace without a store. */
 
-import { type ExecutionContext, Keyspace, type Source, type StoredItem } from '../../src/commands/keyspace.js';
-import { maxLimits } from '../../src/commands/limits.js';
-import { Cursors } from '../../src/commands/listing/cursors.js';
-import { limitReply } from '../../src/commands/replies/limit.js';
-import type { Script } from '../../src/commands/scripts/run.js';
+import {
+  type ExecutionContext,
+  Keyspace,
+  type Source,
+  type StoredItem,
+} from '../../src/execution/commands/keyspace.js';
+import { maxLimits } from '../../src/execution/commands/limits.js';
+import { Cursors } from '../../src/execution/commands/listing/cursors.js';
+import { limitReply } from '../../src/execution/commands/replies/limit.js';
+import type { Script } from '../../src/execution/commands/scripts/run.js';
 
 export class MapSource implements Source {
   readonly records = new Map<string, StoredItem>();

@@ -1,8 +1,8 @@
 /** A subscriber of a simulated cluster. Unlike `SimClient`, it keeps all that arrives, replies and messages alike. */
 
-import { SimDisk } from '../../src/env/sim-disk.js';
-import { type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
-import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
+import { SimDisk } from '../../src/shared/env/sim-disk.js';
+import { type RespValue, respRequest, respValue } from '../../src/shared/protocol/resp-client.js';
+import type { SimCluster, SimNode } from '../../src/testing/sim/cluster.js';
 
 export interface Listener {
   readonly received: RespValue[];

@@ -1,9 +1,10 @@
 /** Logs in as the administrator of a simulated machine, by the file in the data directory of its node. */
-import { realSecrets } from '../../src/env/real-secrets.js';
-import { readWhole } from '../../src/log/files.js';
-import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../../src/protocol/local-admin.js';
-import type { SimClient } from '../../src/sim/client.js';
-import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
+
+import { readWhole } from '../../src/core/log/files.js';
+import { realSecrets } from '../../src/shared/env/real-secrets.js';
+import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../../src/shared/protocol/local-admin.js';
+import type { SimClient } from '../../src/testing/sim/client.js';
+import type { SimCluster, SimNode } from '../../src/testing/sim/cluster.js';
 
 let proofs = 0;
 

@@ -7,7 +7,7 @@ import {
   type EmbeddedNode,
   type EmbeddedOptions,
   startNode,
-} from '../../dist/embed/embed.js';
+} from '../../dist/node/embed/embed.js';
 import { freePort, removeDirectory, temporaryDirectory, until } from './cluster.js';
 import type { Asker } from './recorder.js';
 import { type Reply, think } from './roaming-client.js';

@@ -1,12 +1,12 @@
 /** A store of a future program. It also knows the next version, by which it stores `new` for every written `old`. */
 
-import { HEADER_BYTES } from '../../src/base/format.js';
-import { RecordOffset } from '../../src/log/record.js';
-import { versionIn } from '../../src/replica/membership/versions.js';
-import { versionOfConfig } from '../../src/store/config.js';
-import type { SnapshotState } from '../../src/store/snapshot.js';
-import { EntryType, type StoreOptions, type VersionRange, versions } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
+import { RecordOffset } from '../../src/core/log/record.js';
+import { versionIn } from '../../src/core/replica/membership/versions.js';
+import { versionOfConfig } from '../../src/core/store/config.js';
+import type { SnapshotState } from '../../src/core/store/snapshot.js';
+import { EntryType, type StoreOptions, type VersionRange, versions } from '../../src/core/store/store.js';
+import { JsStore } from '../../src/core/store/twin/js-store.js';
+import { HEADER_BYTES } from '../../src/shared/base/format.js';
 
 /** The version after the newest one that this program knows. */
 export const nextVersion = versions.newest + 1;

@@ -1,5 +1,5 @@
 /** An observer of a node that does nothing. A test replaces the calls that it needs. */
-import type { NodeObserver } from '../../src/config/observer.js';
+import type { NodeObserver } from '../../src/core/config/observer.js';
 
 const ignore = (): void => {};
 

@@ -1,6 +1,6 @@
 /** Reads a pinned state again and again, and reports the first difference from what it must hold. */
 import { parentPort } from 'node:worker_threads';
-import { PinnedReader } from '../../dist/store/pinned.js';
+import { PinnedReader } from '../../dist/core/store/pinned.js';
 
 parentPort.on('message', ({ state, slot, expected, names, rounds }) => {
   const reader = new PinnedReader(state, slot);

@@ -10,7 +10,7 @@
  */
 import { once } from 'node:events';
 import { parentPort, workerData } from 'node:worker_threads';
-import { NotReadyError, Reader } from '../../dist/embed/embed.js';
+import { NotReadyError, Reader } from '../../dist/node/embed/embed.js';
 
 const { client, keys, seed } = workerData;
 const history = [];

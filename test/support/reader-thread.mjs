@@ -3,7 +3,7 @@
  * or deletes both keys of a pair in one entry. It gives both the same number, which grows with each entry.
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import { Reader } from '../../dist/reader/reader.js';
+import { Reader } from '../../dist/node/reader/reader.js';
 
 const { handle, pairs, stop } = workerData;
 const reader = new Reader(handle);

@@ -1,5 +1,5 @@
-import { hasOwnRule } from '../../src/protocol/command-rules.js';
-import { redisCommands } from '../../src/protocol/redis-commands.js';
+import { hasOwnRule } from '../../src/shared/protocol/command-rules.js';
+import { redisCommands } from '../../src/shared/protocol/redis-commands.js';
 
 /** Every command and subcommand that needs a login and that rules can name, with as few arguments as it takes. */
 export const sampleCommands = redisCommands

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect } from 'vitest';
-import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../src/shared/protocol/resp-client.js';
 import type { NodePlace } from './cluster.js';
 import { dial } from './line-client.js';
 import { think } from './roaming-client.js';

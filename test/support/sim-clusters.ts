@@ -1,11 +1,11 @@
 /** Simulated clusters for the tests of membership. */
 
 import { expect } from 'vitest';
-import type { NodeOptions } from '../../src/config/options.js';
-import { SimDisk } from '../../src/env/sim-disk.js';
-import type { ClusterStatus } from '../../src/protocol/cluster.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { calm } from '../../src/sim/network.js';
+import type { NodeOptions } from '../../src/core/config/options.js';
+import { SimDisk } from '../../src/shared/env/sim-disk.js';
+import type { ClusterStatus } from '../../src/shared/protocol/cluster.js';
+import { SimCluster, type SimNode } from '../../src/testing/sim/cluster.js';
+import { calm } from '../../src/testing/sim/network.js';
 
 export const kinds = ['wasm', 'js', 'wasm', 'js', 'wasm'] as const;
 export const aloneOptions = { peers: undefined } as const;

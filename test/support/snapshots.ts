@@ -1,8 +1,8 @@
 /** Simulated clusters that shorten their logs early. */
 import { expect } from 'vitest';
-import type { NodeOptions } from '../../src/config/options.js';
-import type { SimClient } from '../../src/sim/client.js';
-import { SimCluster, type SimNode, type StoreKind } from '../../src/sim/cluster.js';
+import type { NodeOptions } from '../../src/core/config/options.js';
+import type { SimClient } from '../../src/testing/sim/client.js';
+import { SimCluster, type SimNode, type StoreKind } from '../../src/testing/sim/cluster.js';
 
 export const directory = '/data';
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../../src/env/env.js';
+import type { Clock } from '../../src/shared/env/env.js';
 
 /** With this clock only steps end a run, however busy the machine is. */
 export const stillClock: Clock = {

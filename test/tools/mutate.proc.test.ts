@@ -18,7 +18,7 @@ it('selects the lines that a branch has added or changed, committed or not', () 
 
 it.each([
   ['HEAD test/rafts', 'test/rafts is no test file'],
-  ['HEAD test/raft --workers 0', '--workers needs a positive integer'],
+  ['HEAD test/core/raft --workers 0', '--workers needs a positive integer'],
 ])('refuses %s', (args, message) => {
   const result = spawnSync(process.execPath, ['tools/mutate.mjs', ...args.split(' ')], { encoding: 'utf8' });
   expect(result).toMatchObject({ status: 1, stderr: expect.stringContaining(message) });

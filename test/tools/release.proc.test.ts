@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { RELEASE } from '../../src/protocol/release.js';
+import { RELEASE } from '../../src/shared/protocol/release.js';
 import { hangMs, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
 
-const others = ['package-lock.json', 'src/protocol/release.ts', 'deploy/helm/Chart.yaml', 'CHANGELOG.md'];
+const others = ['package-lock.json', 'src/shared/protocol/release.ts', 'deploy/helm/Chart.yaml', 'CHANGELOG.md'];
 const commit = 'git -c user.name=test -c user.email=test@localhost commit --no-gpg-sign --allow-empty -qm files';
 
 interface Stages {

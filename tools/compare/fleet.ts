@@ -4,9 +4,9 @@
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePorts, leaderFirst, startBare, startCluster, statusOf } from '../../src/bench/local-cluster.js';
-import { Program, type Service, serve } from '../../src/bench/program.js';
-import type { ProtocolName } from '../../src/bench/protocols/protocol.js';
+import { freePorts, leaderFirst, startBare, startCluster, statusOf } from '../../src/apps/bench/local-cluster.js';
+import { Program, type Service, serve } from '../../src/apps/bench/program.js';
+import type { ProtocolName } from '../../src/apps/bench/protocols/protocol.js';
 import type { Address } from '../../src/client/address.js';
 import { type Delays, onSlowDisk, startRelay } from './delay/delay.js';
 import { startPostgres } from './postgres.js';

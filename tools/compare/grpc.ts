@@ -10,9 +10,9 @@
  *   "Responses"), so a stream that ends without one has failed.
  */
 
-import { runLoad as runAnyLoad } from '../../src/bench/load.js';
-import type { CodecHost, LoadCodec } from '../../src/bench/protocols/codec.js';
-import type { Protocol } from '../../src/bench/protocols/protocol.js';
+import { runLoad as runAnyLoad } from '../../src/apps/bench/load.js';
+import type { CodecHost, LoadCodec } from '../../src/apps/bench/protocols/codec.js';
+import type { Protocol } from '../../src/apps/bench/protocols/protocol.js';
 
 const Frame = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7, windowUpdate: 8 } as const;
 const END_STREAM = 1;

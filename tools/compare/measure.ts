@@ -3,10 +3,10 @@
  * machine affects all of them.
  */
 
-import type { LoadOptions } from '../../src/bench/load.js';
-import { runLoadProcesses, startLoad } from '../../src/bench/load-process.js';
-import type { Service } from '../../src/bench/program.js';
-import { formatCompact, progress } from '../../src/bench/statistics.js';
+import type { LoadOptions } from '../../src/apps/bench/load.js';
+import { runLoadProcesses, startLoad } from '../../src/apps/bench/load-process.js';
+import type { Service } from '../../src/apps/bench/program.js';
+import { formatCompact, progress } from '../../src/apps/bench/statistics.js';
 import { cpuMicros, residentMebibytes } from './cpu.js';
 import { type Fleet, protocolOf, type ServiceName, serviceNames } from './fleet.js';
 import { grpcOptions } from './grpc.js';

@@ -3,8 +3,8 @@
  * have numbers; each other section varies one thing, and can be chosen by its name.
  */
 
-import type { ProtocolName } from '../../src/bench/protocols/protocol.js';
-import type { LoadScript } from '../../src/bench/scripts.js';
+import type { ProtocolName } from '../../src/apps/bench/protocols/protocol.js';
+import type { LoadScript } from '../../src/apps/bench/scripts.js';
 import type { ServiceName } from './fleet.js';
 import { BULK_JOBS, type QueueLoad } from './queues.js';
 

@@ -1,7 +1,7 @@
 /** PostgreSQL with our durability: a primary that answers when one of its two standbys has the commit on disk. */
 import { execFileSync } from 'node:child_process';
 import { chownSync } from 'node:fs';
-import { Program, type Service, serve } from '../../src/bench/program.js';
+import { Program, type Service, serve } from '../../src/apps/bench/program.js';
 import { pathOf } from './programs.js';
 
 export const POSTGRES_USER = 'bench';

@@ -4,7 +4,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { delimiter, join } from 'node:path';
 import type { Address } from '../../src/client/address.js';
-import { packageFile } from '../../src/env/package-files.js';
+import { packageFile } from '../../src/shared/env/package-files.js';
 
 /** What to install where a program is missing. */
 const packages = {

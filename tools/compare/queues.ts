@@ -1,8 +1,8 @@
 /** BullMQ workloads, driven through the real package, which is installed in test/redis. */
 
-import { Connection } from '../../src/bench/connection.js';
-import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../../src/bench/load.js';
-import { LoadStats } from '../../src/bench/load-stats.js';
+import { Connection } from '../../src/apps/bench/connection.js';
+import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../../src/apps/bench/load.js';
+import { LoadStats } from '../../src/apps/bench/load-stats.js';
 import { POSTGRES_USER } from './postgres.js';
 import { loadPackage } from './programs.js';
 

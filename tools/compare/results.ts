@@ -1,6 +1,6 @@
 /** The results of a comparison. The tables and the documentation are made from this alone. */
-import type { Machine } from '../../src/bench/machine.js';
-import { type Buckets, Histogram, median } from '../../src/bench/statistics.js';
+import type { Machine } from '../../src/apps/bench/machine.js';
+import { type Buckets, Histogram, median } from '../../src/apps/bench/statistics.js';
 import { type ServiceName, serviceNames } from './fleet.js';
 import type { Row, Section } from './plan.js';
 

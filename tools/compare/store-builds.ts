@@ -7,10 +7,10 @@
  * is the median of the ratios within each round.
  */
 import { resolve } from 'node:path';
-import { formatCompact, median, table } from '../../src/bench/statistics.js';
-import { batches, Worker } from '../../src/bench/store.js';
-import type { CheckResult, Measurement, Request } from '../../src/bench/store-child.js';
-import { type BenchOperation, benchOperations } from '../../src/bench/workload.js';
+import { formatCompact, median, table } from '../../src/apps/bench/statistics.js';
+import { batches, Worker } from '../../src/apps/bench/store.js';
+import type { CheckResult, Measurement, Request } from '../../src/apps/bench/store-child.js';
+import { type BenchOperation, benchOperations } from '../../src/apps/bench/workload.js';
 
 const ROUNDS = 21;
 const ROUND_SECONDS = 0.04;
@@ -19,7 +19,7 @@ const WARM_UP_SECONDS = 0.3;
 const [directory, keys = '1000000'] = process.argv.slice(2);
 if (directory === undefined) throw new Error('name the folder of the other build');
 if (!/^[1-9]\d*$/.test(keys)) throw new Error(`the number of keys must be a positive integer, not ${keys}`);
-const other = new Worker('wasm', resolve(directory, 'dist/bench/store-child.js'));
+const other = new Worker('wasm', resolve(directory, 'dist/apps/bench/store-child.js'));
 const own = new Worker('wasm');
 
 async function askBoth<T>(request: Request): Promise<{ other: T; own: T }> {

@@ -1,6 +1,6 @@
 /** A report as text: tables for the terminal, and sections of Markdown for docs/benchmarks.md. */
-import { machineLine } from '../../src/bench/machine.js';
-import { table } from '../../src/bench/statistics.js';
+import { machineLine } from '../../src/apps/bench/machine.js';
+import { table } from '../../src/apps/bench/statistics.js';
 import { type ServiceName, serviceNames } from './fleet.js';
 import { workText } from './plan.js';
 import {

@@ -6,17 +6,17 @@
  * aged again at each of its starts.
  */
 
-import type { NodeOptions } from '../../src/config/options.js';
-import type { Ready } from '../../src/raft/types.js';
-import { emptyStore, makeSuccessor } from '../../src/replica/restore/successor.js';
-import type { NodeRuntime } from '../../src/server/main.js';
-import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
-import { SeededRandom } from '../../src/sim/random.js';
-import { Kind, trashEndKey, trashStartKey } from '../../src/store/collections.js';
-import { VERSION_KEY } from '../../src/store/config.js';
-import type { Store, StoreOptions } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { type KernelCounter, WasmStore } from '../../src/store/wasm-store.js';
+import type { NodeOptions } from '../../src/core/config/options.js';
+import type { Ready } from '../../src/core/raft/types.js';
+import { emptyStore, makeSuccessor } from '../../src/core/replica/restore/successor.js';
+import { Kind, trashEndKey, trashStartKey } from '../../src/core/store/collections.js';
+import { VERSION_KEY } from '../../src/core/store/config.js';
+import type { Store, StoreOptions } from '../../src/core/store/store.js';
+import { JsStore } from '../../src/core/store/twin/js-store.js';
+import { type KernelCounter, WasmStore } from '../../src/core/store/wasm-store.js';
+import type { NodeRuntime } from '../../src/node/server/main.js';
+import type { SimCluster, SimNode } from '../../src/testing/sim/cluster.js';
+import { SeededRandom } from '../../src/testing/sim/random.js';
 import { type Age, ages, type Plan } from './plan.js';
 
 /** For each counter: the largest distance from its start to the limit. Most runs advance it further. */

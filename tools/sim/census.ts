@@ -1,11 +1,12 @@
 /** Counts how often the code paths for large requests run, which replies do not reveal. It checks nothing. */
-import { readResults, splitResults } from '../../src/executor/batch.js';
-import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
-import type { Entry } from '../../src/raft/types.js';
-import { versionSetBy } from '../../src/replica/membership/versions.js';
-import { ValueType } from '../../src/store/collections.js';
-import { EffectCode, EffectReader, isRound, readRound } from '../../src/store/rounds.js';
-import type { Store } from '../../src/store/store.js';
+
+import type { Entry } from '../../src/core/raft/types.js';
+import { versionSetBy } from '../../src/core/replica/membership/versions.js';
+import { ValueType } from '../../src/core/store/collections.js';
+import { EffectCode, EffectReader, isRound, readRound } from '../../src/core/store/rounds.js';
+import type { Store } from '../../src/core/store/store.js';
+import { readResults, splitResults } from '../../src/execution/executor/batch.js';
+import { LARGE_VERSION } from '../../src/shared/protocol/data-versions.js';
 
 export class LargeRequestStats {
   readonly counts = {

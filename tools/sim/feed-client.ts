@@ -1,9 +1,10 @@
 /** A client of a simulated cluster that reads the log feed of one node, as `distributed backup follow` does. */
-import type { Socket } from '../../src/env/env.js';
-import { encodeRequest, type Login, type LogRequest } from '../../src/protocol/cluster.js';
-import type { Mark } from '../../src/replica/backup/feed.js';
-import { FrameDecoder, FrameKind } from '../../src/replica/backup/file.js';
-import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
+
+import type { Mark } from '../../src/core/replica/backup/feed.js';
+import { FrameDecoder, FrameKind } from '../../src/core/replica/backup/file.js';
+import type { Socket } from '../../src/shared/env/env.js';
+import { encodeRequest, type Login, type LogRequest } from '../../src/shared/protocol/cluster.js';
+import type { SimCluster, SimNode } from '../../src/testing/sim/cluster.js';
 
 export interface FeedClientOptions {
   readonly from?: Omit<LogRequest, 'request'> | undefined;

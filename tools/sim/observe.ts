@@ -1,7 +1,7 @@
 /** Reports the steps of a node to the Raft checker. If the checker finds an error, the run fails, not the node. */
-import type { NodeObserver } from '../../src/config/observer.js';
-import type { Entry, Membership } from '../../src/raft/types.js';
-import type { SimNode } from '../../src/sim/cluster.js';
+import type { NodeObserver } from '../../src/core/config/observer.js';
+import type { Entry, Membership } from '../../src/core/raft/types.js';
+import type { SimNode } from '../../src/testing/sim/cluster.js';
 import type { Aging } from './age.js';
 import type { LargeRequestStats } from './census.js';
 import type { EntryMark, RaftChecker } from './check/raft.js';

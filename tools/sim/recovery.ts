@@ -2,7 +2,7 @@
  * Ten seconds after a member has become slow, a client that began on it is as fast as before, and the leader names that
  * member alone. No call fails, repeats or is reordered, a lock stays held, and the warning ends after the fault.
  */
-import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
+import type { SimCluster, SimNode } from '../../src/testing/sim/cluster.js';
 import { Violation } from './check/violation.js';
 
 const callPauseMs = 100;

@@ -8,11 +8,11 @@
  * at any time, and a node that has forgotten its promises never returns under its identity. `mayDamage` tells whether
  * another disk may be damaged.
  */
-import type { NodeObserver } from '../../src/config/observer.js';
-import type { CrashMode } from '../../src/env/sim-disk.js';
-import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
-import type { SeededRandom } from '../../src/sim/random.js';
-import type { World } from '../../src/sim/world.js';
+import type { NodeObserver } from '../../src/core/config/observer.js';
+import type { CrashMode } from '../../src/shared/env/sim-disk.js';
+import type { SimCluster, SimNode } from '../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../src/testing/sim/random.js';
+import type { World } from '../../src/testing/sim/world.js';
 
 /** The range of the time after which a node that stopped because of a fault starts again, in ms. */
 const reviveMs = [200, 1_500] as const;

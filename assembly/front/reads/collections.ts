@@ -1,7 +1,7 @@
 /**
  * Serves the most common RESP reads of hashes, sets, lists and sorted sets in the kernel. The replies match those of
- * the executor (src/commands/), which handles the remaining cases: a large field, a hash with a side tree, listing a
- * collection that extends beyond its head, a multi-page element, and a reply over the limit.
+ * the executor (src/execution/commands/), which handles the remaining cases: a large field, a hash with a side tree,
+ * listing a collection that extends beyond its head, a multi-page element, and a reply over the limit.
  *
  * The head is examined twice. The first check, at parse time, predicts whether the executor is needed, so that a
  * pipeline of such reads can go there as one run. The second check happens when the read is answered. If the state has
@@ -55,7 +55,7 @@ const MINUS: u32 = ascii('-');
 
 /**
  * Whether a command is a collection read. These have the highest codes (`kernelReads` in
- * src/protocol/redis-commands.ts).
+ * src/shared/protocol/redis-commands.ts).
  */
 // @ts-ignore: decorator
 @inline

@@ -1,6 +1,6 @@
 /**
- * Tells the host which keys a tracking client reads (src/server/notifications/tracking.ts). Keys are reported when the
- * read is answered, not when it is parsed. Otherwise a write in between would consume the key's single invalidation
+ * Tells the host which keys a tracking client reads (src/node/server/notifications/tracking.ts). Keys are reported when
+ * the read is answered, not when it is parsed. Otherwise a write in between would consume the key's single invalidation
  * message before the client has cached the value.
  */
 import { prefixLength } from '../stored-keys';

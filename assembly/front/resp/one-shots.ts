@@ -8,7 +8,7 @@
 import { Cause, conn, Connection, connIdle, connSlot, Flag } from '../conn';
 import { emit, EVENT_ONE_SHOT } from '../output';
 
-/** Must match `OneShot.caching` in src/store/store.ts. In this mode a transaction counts as one command. */
+/** Must match `OneShot.caching` in src/core/store/store.ts. In this mode a transaction counts as one command. */
 const CACHING: u8 = 2;
 
 /** Sets modes for the next command. Call only while the host is handling a command of this connection. */

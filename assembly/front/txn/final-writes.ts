@@ -1,5 +1,5 @@
 /**
- * The arguments after WITH in a COMMIT (src/protocol/final-writes.ts). Only the host parses them. The
+ * The arguments after WITH in a COMMIT (src/shared/protocol/final-writes.ts). Only the host parses them. The
  * front hides them, so that permission checks and key mapping see only the key after IFVALUE.
  */
 import { front } from '../front';

@@ -1,6 +1,6 @@
 /** Parses `age` keys in the forms that users save. Errors never show a key, or a path (it could be a key). */
 import { readFileSync } from 'node:fs';
-import { keyText } from '../base/secret-text.js';
+import { keyText } from '../../shared/base/secret-text.js';
 import { CliError } from '../terminal/report.js';
 import { describeFileError } from '../transfer/streams.js';
 

@@ -1,5 +1,5 @@
 /** Reads the output of `age --armor`: base64 between BEGIN and END lines, in UTF-8 or UTF-16. */
-import { asUtf8, BadText, markedEncoding } from '../base/text.js';
+import { asUtf8, BadText, markedEncoding } from '../../shared/base/text.js';
 import { Damaged } from './errors.js';
 
 const beginLine = '-----BEGIN AGE ENCRYPTED FILE-----';

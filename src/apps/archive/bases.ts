@@ -1,6 +1,6 @@
 /** Takes periodic base backups for `backup follow`, and prunes the objects that they replace. */
-import type { Address } from '../client/address.js';
-import type { NodeLog } from '../config/options.js';
+import type { Address } from '../../client/address.js';
+import type { NodeLog } from '../../core/config/options.js';
 import { download } from '../transfer/download.js';
 import { pluralize } from '../transfer/streams.js';
 import type { Run } from './catalog.js';

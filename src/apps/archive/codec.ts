@@ -1,7 +1,7 @@
 /** Compresses and encrypts objects, in the formats of `gzip` and `age`, so that these two programs can read them. */
 import { pipeline, Readable, type Transform } from 'node:stream';
 import { createGunzip, createGzip, gunzipSync } from 'node:zlib';
-import { markedEncoding } from '../base/text.js';
+import { markedEncoding } from '../../shared/base/text.js';
 import { isArmored, withoutArmor } from './armor.js';
 import { checkStanzas, decrypted, encrypted } from './encryption.js';
 import { Damaged } from './errors.js';

@@ -11,7 +11,7 @@
  * - A stop stores every write that was acknowledged before it, or warns that it could not.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, formatAddress } from '../client/address.js';
+import { type Address, formatAddress } from '../../client/address.js';
 import { CliError } from '../terminal/report.js';
 import { type BaseOptions, Bases } from './bases.js';
 import { listHistories } from './catalog.js';

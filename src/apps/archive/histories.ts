@@ -6,11 +6,11 @@
  * earlier history is far larger. Histories from which the latest was restored or recovered do not count.
  */
 
-import { formatBytes } from '../base/sizes.js';
-import { NodeError } from '../config/options.js';
-import { dateText } from '../env/date-text.js';
-import { isSuccessorOf } from '../replica/membership/lineage.js';
-import type { SnapshotState } from '../store/snapshot.js';
+import { NodeError } from '../../core/config/options.js';
+import { isSuccessorOf } from '../../core/replica/membership/lineage.js';
+import type { SnapshotState } from '../../core/store/snapshot.js';
+import { formatBytes } from '../../shared/base/sizes.js';
+import { dateText } from '../../shared/env/date-text.js';
 import { CliError } from '../terminal/report.js';
 import { pluralize } from '../transfer/streams.js';
 import type { History } from './catalog.js';

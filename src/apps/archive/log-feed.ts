@@ -1,8 +1,8 @@
-/** The client of a node's log feed (src/replica/backup/feed.ts). */
-import type { Address } from '../client/address.js';
-import { whyClosed } from '../env/reasons.js';
-import { storedLine } from '../replica/backup/feed.js';
-import { FrameDecoder, FrameKind } from '../replica/backup/file.js';
+/** The client of a node's log feed (src/core/replica/backup/feed.ts). */
+import type { Address } from '../../client/address.js';
+import { storedLine } from '../../core/replica/backup/feed.js';
+import { FrameDecoder, FrameKind } from '../../core/replica/backup/file.js';
+import { whyClosed } from '../../shared/env/reasons.js';
 import { CliError } from '../terminal/report.js';
 import { type AcceptedRequest, askNodes, Refused } from '../transfer/download.js';
 import { type FeedPart, parseJson } from './objects.js';

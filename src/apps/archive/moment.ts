@@ -1,6 +1,7 @@
 /** Opens one moment of an archive for `backup verify`, `backup restore` and `export --from`. */
-import { dateText } from '../env/date-text.js';
-import { dateOf } from '../replica/backup/file.js';
+
+import { dateOf } from '../../core/replica/backup/file.js';
+import { dateText } from '../../shared/env/date-text.js';
 import { type History, listHistories } from './catalog.js';
 import { checkChoice, describeHistory } from './histories.js';
 import type { Archive } from './objects.js';

@@ -3,7 +3,7 @@
  *
  * Invariant: an object whose name has another form is never read or deleted.
  */
-import { dateText } from '../env/date-text.js';
+import { dateText } from '../../shared/env/date-text.js';
 import type { Storage } from './types.js';
 
 export interface ObjectInfo {

@@ -5,9 +5,9 @@
  *
  * Invariant: a reader fails unless an object's content is what its name says, so a name can be trusted after a read.
  */
-import { type Header, readHeader } from '../log/record.js';
-import type { Entry } from '../raft/types.js';
-import type { Mark } from '../replica/backup/feed.js';
+import { type Header, readHeader } from '../../core/log/record.js';
+import type { Entry } from '../../core/raft/types.js';
+import type { Mark } from '../../core/replica/backup/feed.js';
 import {
   type Backup,
   type BackupHeader,
@@ -15,8 +15,8 @@ import {
   FrameDecoder,
   FrameEncoder,
   FrameKind,
-} from '../replica/backup/file.js';
-import { decodeBackup } from '../replica/backup/transfer.js';
+} from '../../core/replica/backup/file.js';
+import { decodeBackup } from '../../core/replica/backup/transfer.js';
 import { CliError } from '../terminal/report.js';
 import { type Keys, seal, unseal } from './codec.js';
 import { Damaged } from './errors.js';

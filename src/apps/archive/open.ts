@@ -1,7 +1,7 @@
 /** Opens what `backup verify`, `backup restore` and `export --from` read. */
 import { existsSync, statSync } from 'node:fs';
-import { dateOf, type OpenedBackup } from '../replica/backup/file.js';
-import { decodeBackup } from '../replica/backup/transfer.js';
+import { dateOf, type OpenedBackup } from '../../core/replica/backup/file.js';
+import { decodeBackup } from '../../core/replica/backup/transfer.js';
 import { CliError, printNotice } from '../terminal/report.js';
 import { bytesOf, nameOf } from '../transfer/streams.js';
 import { readIdentities } from './age-keys.js';

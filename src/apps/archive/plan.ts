@@ -4,7 +4,7 @@
  * Invariant: it never settles for an older moment than was asked for. The loss of the newest objects cannot be
  * detected, so a date after the last mark is refused.
  */
-import { dateText } from '../env/date-text.js';
+import { dateText } from '../../shared/env/date-text.js';
 import { CliError } from '../terminal/report.js';
 import { gapBetween, type History, type Run } from './catalog.js';
 import type { StoredObject } from './names.js';

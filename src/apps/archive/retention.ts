@@ -5,8 +5,8 @@
  * only copy of lost data.
  */
 
-import type { NodeLog } from '../config/options.js';
-import { dateText } from '../env/date-text.js';
+import type { NodeLog } from '../../core/config/options.js';
+import { dateText } from '../../shared/env/date-text.js';
 import { pluralize } from '../transfer/streams.js';
 import { inLogOrder, objectsIn, type StoredObject } from './names.js';
 import type { Storage } from './storage.js';

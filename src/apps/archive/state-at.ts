@@ -10,20 +10,20 @@
  * - The state hash is compared at every mark.
  */
 
-import { NodeError } from '../config/options.js';
-import { dateText } from '../env/date-text.js';
-import { memoryOfProcess } from '../env/memory.js';
-import { realEnv } from '../env/real.js';
-import { type Header, stampedMs } from '../log/record.js';
-import type { Entry } from '../raft/types.js';
-import type { Mark } from '../replica/backup/feed.js';
-import type { Backup } from '../replica/backup/file.js';
-import { versionIn } from '../replica/membership/versions.js';
-import { applyStaged, stageEntry } from '../replica/restore/replay.js';
-import { emptyStore, tooLarge } from '../replica/restore/successor.js';
-import { piecesAfter } from '../store/rounds.js';
-import { LARGEST_CHUNK } from '../store/snapshot.js';
-import type { Store } from '../store/store.js';
+import { NodeError } from '../../core/config/options.js';
+import { type Header, stampedMs } from '../../core/log/record.js';
+import type { Entry } from '../../core/raft/types.js';
+import type { Mark } from '../../core/replica/backup/feed.js';
+import type { Backup } from '../../core/replica/backup/file.js';
+import { versionIn } from '../../core/replica/membership/versions.js';
+import { applyStaged, stageEntry } from '../../core/replica/restore/replay.js';
+import { emptyStore, tooLarge } from '../../core/replica/restore/successor.js';
+import { piecesAfter } from '../../core/store/rounds.js';
+import { LARGEST_CHUNK } from '../../core/store/snapshot.js';
+import type { Store } from '../../core/store/store.js';
+import { dateText } from '../../shared/env/date-text.js';
+import { memoryOfProcess } from '../../shared/env/memory.js';
+import { realEnv } from '../../shared/env/real.js';
 import { CliError } from '../terminal/report.js';
 import type { Run } from './catalog.js';
 import { Damaged } from './errors.js';

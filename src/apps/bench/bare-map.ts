@@ -7,7 +7,7 @@
  * COMMIT: there are no versions to compare, so it checks only whether each key exists or is absent, as the operation
  * expects, and then writes. Encoding: splits `SET key value` lines and writes operations without a checksum.
  */
-import { HEAD_BYTES, pad4 } from '../base/format.js';
+import { HEAD_BYTES, pad4 } from '../../shared/base/format.js';
 import type { Subject } from './workload.js';
 
 const QUOTE = 0x22;

@@ -15,10 +15,10 @@
  * numbers must equal the number of commands served. This proves that the kernel does all the work of the hot path.
  * Other clients of the cluster make the numbers differ.
  */
-import type { Address } from '../client/address.js';
-import { Connection } from '../client/connection.js';
-import { loginFor } from '../client/login.js';
-import { defaultTls } from '../client/tls.js';
+import type { Address } from '../../client/address.js';
+import { Connection } from '../../client/connection.js';
+import { loginFor } from '../../client/login.js';
+import { defaultTls } from '../../client/tls.js';
 import type { LoadOptions, LoadResult } from './load.js';
 import { runLoadProcesses } from './load-process.js';
 import { freePorts, type NodeCounters, startBare, startCluster, statusOf } from './local-cluster.js';

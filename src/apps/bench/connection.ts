@@ -4,9 +4,9 @@
  */
 
 import type { Socket } from 'node:net';
-import { type Address, formatAddress } from '../client/address.js';
-import { encodeLine } from '../client/line-codec.js';
-import { dial } from '../client/tls.js';
+import { type Address, formatAddress } from '../../client/address.js';
+import { encodeLine } from '../../client/line-codec.js';
+import { dial } from '../../client/tls.js';
 import type { LoadStats, Round } from './load-stats.js';
 import type { OpenLoop, Sender } from './open-loop.js';
 import type { LoadCodec } from './protocols/codec.js';

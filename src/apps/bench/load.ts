@@ -9,8 +9,8 @@
  * due, to the arrival of the chunk that completes the reply.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Address } from '../client/address.js';
-import { respRequest } from '../protocol/resp-client.js';
+import type { Address } from '../../client/address.js';
+import { respRequest } from '../../shared/protocol/resp-client.js';
 import { Connection } from './connection.js';
 import { LoadStats, type Round } from './load-stats.js';
 import { OpenLoop, pace } from './open-loop.js';

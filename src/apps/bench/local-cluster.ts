@@ -5,12 +5,12 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Address } from '../client/address.js';
-import { Connection, ConnectionError } from '../client/connection.js';
-import { encodeLine } from '../client/line-codec.js';
+import type { Address } from '../../client/address.js';
+import { Connection, ConnectionError } from '../../client/connection.js';
+import { encodeLine } from '../../client/line-codec.js';
 import { childEnvironment, Program, type Service, serve } from './program.js';
 
-const program = fileURLToPath(new URL('../cli/main.js', import.meta.url));
+const program = fileURLToPath(new URL('../../cli/main.js', import.meta.url));
 const STATUS_TIMEOUT_MS = 5_000;
 const ELECTION_MS = 20_000;
 

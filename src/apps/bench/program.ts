@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import type { Address } from '../client/address.js';
+import type { Address } from '../../client/address.js';
 
 const START_MS = 20_000;
 const STOP_MS = 10_000;

@@ -1,6 +1,6 @@
 /** The Lua scripts that the load generator can run. Their replies are integers, which `RespCodec` reads. */
-import { sha1 } from '../env/sha1.js';
-import { respRequest } from '../protocol/resp-client.js';
+import { sha1 } from '../../shared/env/sha1.js';
+import { respRequest } from '../../shared/protocol/resp-client.js';
 
 /** KEYS[1] is a counter, ARGV[1] the number of keys of the load, and ARGV[2] a value. */
 const sources = {

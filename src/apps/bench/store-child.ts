@@ -5,8 +5,8 @@
  */
 
 import { createHash } from 'node:crypto';
-import { writeRecordHeader } from '../log/record.js';
-import type { Store, StoreOptions } from '../store/store.js';
+import { writeRecordHeader } from '../../core/log/record.js';
+import type { Store, StoreOptions } from '../../core/store/store.js';
 import { BareMap } from './bare-map.js';
 import { Histogram } from './statistics.js';
 import {
@@ -101,8 +101,8 @@ class StoreSubject implements Subject {
 async function makeSubject(kind: StoreKind): Promise<Subject> {
   if (kind === 'map') return new BareMap();
   const options: StoreOptions = { identity: new Uint8Array(16).fill(7), starts: 1, nonce: 1, seed: seedBytes() };
-  if (kind === 'wasm') return new StoreSubject(new (await import('../store/wasm-store.js')).WasmStore(options));
-  return new StoreSubject(new (await import('../store/twin/js-store.js')).JsStore(options));
+  if (kind === 'wasm') return new StoreSubject(new (await import('../../core/store/wasm-store.js')).WasmStore(options));
+  return new StoreSubject(new (await import('../../core/store/twin/js-store.js')).JsStore(options));
 }
 
 function seedBytes(): Uint8Array {

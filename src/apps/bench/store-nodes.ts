@@ -2,7 +2,7 @@
  * The last part of `bench store`: three real nodes with each store. A rate is in commands per second of elapsed time,
  * as clients see it. Both clusters run without their warm-up, which only one of them has, and are warmed by the load.
  */
-import { MIB } from '../base/sizes.js';
+import { MIB } from '../../shared/base/sizes.js';
 import { type ClosedLoad, openClosedLoad } from './load.js';
 import { startCluster } from './local-cluster.js';
 import type { Service } from './program.js';

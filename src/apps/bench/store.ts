@@ -27,8 +27,8 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { formatBytes, MIB } from '../base/sizes.js';
-import { HEAP_LIMIT_BYTES } from '../store/resident.js';
+import { HEAP_LIMIT_BYTES } from '../../core/store/resident.js';
+import { formatBytes, MIB } from '../../shared/base/sizes.js';
 import { machine } from './machine.js';
 import { ProgressBar } from './progress-bar.js';
 import { MAX_PASSES, measureRounds, ROUNDS, rateOf, type Turn } from './rounds.js';

@@ -6,8 +6,9 @@
  * A list is bounded (LIST_BYTES, LIST_BATCHES), and the benchmark cycles through it. Keys are drawn at random from all
  * keys, so that a list touches memory as the load of a busy server does, which is harder on the CPU cache.
  */
-import { HEAD_BYTES, Op, pad4 } from '../base/format.js';
-import { defaultLimits, MAX_RECORD_BYTES } from '../store/store.js';
+
+import { defaultLimits, MAX_RECORD_BYTES } from '../../core/store/store.js';
+import { HEAD_BYTES, Op, pad4 } from '../../shared/base/format.js';
 import { Xorshift32 } from './statistics.js';
 
 export const benchOperations = ['set', 'get', 'delete', 'mixed', 'txn', 'encode'] as const;

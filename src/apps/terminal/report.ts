@@ -1,16 +1,16 @@
 /**
  * What the program prints on standard error: its log, and one line for each error.
  *
- * This directory has what the commands of the program (src/cli) share with the code that moves data (src/transfer):
- * errors and their exit codes, text that is safe to print, the name by which the user called the program, and signals.
- * The client library and a node use none of it.
+ * This directory has what the commands of the program (src/cli) share with the code that moves data
+ * (src/apps/transfer): errors and their exit codes, text that is safe to print, the name by which the user called the
+ * program, and signals. The client library and a node use none of it.
  */
-import { formatAddress } from '../client/address.js';
-import type { Failure } from '../client/core/greeting.js';
-import type { ErrorReply } from '../client/error-reply.js';
-import { logLevels } from '../config/option-table.js';
-import type { LogLevel, NodeLog } from '../config/options.js';
-import type { LogEvent } from '../env/log-event.js';
+import { formatAddress } from '../../client/address.js';
+import type { Failure } from '../../client/core/greeting.js';
+import type { ErrorReply } from '../../client/error-reply.js';
+import { logLevels } from '../../core/config/option-table.js';
+import type { LogLevel, NodeLog } from '../../core/config/options.js';
+import type { LogEvent } from '../../shared/env/log-event.js';
 import { defaultNodes, withInvocation } from './call.js';
 
 /** An error that ends the program with one line on standard error. `exitCode`: 2 for wrong usage, else 1. */

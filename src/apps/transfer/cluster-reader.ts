@@ -1,7 +1,7 @@
 /** Reads a cluster with Redis commands, and retries them on another node after a failover. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, formatAddress } from '../client/address.js';
-import { Failure, type RespValue } from '../protocol/resp-client.js';
+import { type Address, formatAddress } from '../../client/address.js';
+import { Failure, type RespValue } from '../../shared/protocol/resp-client.js';
 import { CliError, logInFirst, noNodeMessage } from '../terminal/report.js';
 import { autoPipeline, Redis } from './redis.js';
 import type { Args } from './source.js';

@@ -2,9 +2,9 @@
  * Reads and writes collections in parts of bounded size, using Redis commands. `export` and the
  * import from Redis read with the same commands, so no code here knows how a node stores a collection.
  */
-import { maxFieldDateMs } from '../commands/fields/deadlines.js';
-import { entriesUpTo } from '../commands/rdb/streams.js';
-import { Failure, type RespValue } from '../protocol/resp-client.js';
+import { maxFieldDateMs } from '../../execution/commands/fields/deadlines.js';
+import { entriesUpTo } from '../../execution/commands/rdb/streams.js';
+import { Failure, type RespValue } from '../../shared/protocol/resp-client.js';
 import type { Expiry } from './expiry.js';
 import { type Args, isExpiring, type Part, type Row, reasons, type Section, type Skip } from './source.js';
 

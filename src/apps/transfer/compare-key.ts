@@ -3,8 +3,8 @@
  * the other collections are looked up in the copy, and then the lengths must agree: so neither their order nor
  * duplicates from a scan matter.
  */
-import { sameCounters } from '../commands/hyperloglog.js';
-import { Failure, type RespValue } from '../protocol/resp-client.js';
+import { sameCounters } from '../../execution/commands/hyperloglog.js';
+import { Failure, type RespValue } from '../../shared/protocol/resp-client.js';
 import { type Ask, type FieldTtls, lengthCommands, partsOf, skipReasonFor } from './collections.js';
 import { displayKey } from './import-stats.js';
 import { MAX_TTL_MS, SHIFT_MS, shiftedAfter } from './position.js';

@@ -1,6 +1,6 @@
 /** Lets `compare` ignore the random tokens of a table's indexes. */
-import { catalogKey, type Index, indexesIn, objectIn } from '../client/tables/layout.js';
-import { isCatalog, tableKeyOf } from '../client/tables/open.js';
+import { catalogKey, type Index, indexesIn, objectIn } from '../../client/tables/layout.js';
+import { isCatalog, tableKeyOf } from '../../client/tables/open.js';
 import type { Ask } from './collections.js';
 import type { Args } from './source.js';
 

@@ -7,9 +7,9 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Address } from '../client/address.js';
-import { DATABASE_COUNT } from '../protocol/databases.js';
-import { Failure } from '../protocol/resp-client.js';
+import type { Address } from '../../client/address.js';
+import { DATABASE_COUNT } from '../../shared/protocol/databases.js';
+import { Failure } from '../../shared/protocol/resp-client.js';
 import { CliError, printable } from '../terminal/report.js';
 import { ClusterReader } from './cluster-reader.js';
 import type { Ask } from './collections.js';

@@ -1,10 +1,10 @@
 /** The compatibility report of `import --dry-run`: features that a running Redis uses and a cluster lacks. */
-import type { Address } from '../client/address.js';
-import { internalCommands } from '../protocol/command-sets/import.js';
-import { redisRows } from '../protocol/redis-commands.js';
-import { Failure, type RespValue } from '../protocol/resp-client.js';
-import { newUser } from '../replica/users/record.js';
-import { applyRules } from '../replica/users/rules.js';
+import type { Address } from '../../client/address.js';
+import { newUser } from '../../core/replica/users/record.js';
+import { applyRules } from '../../core/replica/users/rules.js';
+import { internalCommands } from '../../shared/protocol/command-sets/import.js';
+import { redisRows } from '../../shared/protocol/redis-commands.js';
+import { Failure, type RespValue } from '../../shared/protocol/resp-client.js';
 import { withInvocation } from '../terminal/call.js';
 import { printable } from '../terminal/report.js';
 import { displayKey } from './import-stats.js';

@@ -1,19 +1,19 @@
-/** Gets the state of a cluster from the first node that can send it (src/replica/backup/transfer.ts). */
+/** Gets the state of a cluster from the first node that can send it (src/core/replica/backup/transfer.ts). */
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, formatAddress } from '../client/address.js';
-import { Connection } from '../client/connection.js';
-import { dial } from '../client/tls.js';
-import { whyClosed } from '../env/reasons.js';
+import { type Address, formatAddress } from '../../client/address.js';
+import { Connection } from '../../client/connection.js';
+import { dial } from '../../client/tls.js';
+import type { Backup } from '../../core/replica/backup/file.js';
+import { receiveBackup, SAVED } from '../../core/replica/backup/transfer.js';
+import { whyClosed } from '../../shared/env/reasons.js';
 import {
   CLUSTER_REPLY_BYTES,
   ClusterFormatError,
   type ClusterRequest,
   encodeRequest,
   parseReply,
-} from '../protocol/cluster.js';
-import type { Backup } from '../replica/backup/file.js';
-import { receiveBackup, SAVED } from '../replica/backup/transfer.js';
+} from '../../shared/protocol/cluster.js';
 import { CliError } from '../terminal/report.js';
 
 const connectMs = 5_000;

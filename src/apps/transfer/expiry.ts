@@ -5,8 +5,8 @@
  * batch. An absolute date avoids that, but the leader interprets it by its own clock, so dates are adjusted by that
  * clock's offset.
  */
-import type { Engine } from '../client/core/engine.js';
-import { type DistributedError, replyOf } from '../client/core/errors.js';
+import type { Engine } from '../../client/core/engine.js';
+import { type DistributedError, replyOf } from '../../client/core/errors.js';
 import { CliError } from '../terminal/report.js';
 
 /** Converts an expiry date, by this machine's clock, to a command's PX or PXAT option. */

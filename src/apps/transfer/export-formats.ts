@@ -1,22 +1,23 @@
 /**
- * What `distributed export` writes: JSON Lines (docs/reference/json-lines.md) or RDB (src/commands/rdb/format.ts).
+ * What `distributed export` writes: JSON Lines (docs/reference/json-lines.md) or RDB
+ * (src/execution/commands/rdb/format.ts).
  */
 
 import { isUtf8 } from 'node:buffer';
-import { fromLatin1 } from '../base/latin1.js';
-import { callCommand } from '../commands/commands.js';
-import { hasDeadlines } from '../commands/fields/deadlines.js';
-import { openHash } from '../commands/fields/hash.js';
-import type { Keyspace } from '../commands/keyspace.js';
-import { Crc64, type Dialect, Encoding, Opcode, writtenVersions } from '../commands/rdb/format.js';
-import { libraryRecords } from '../commands/rdb/libraries.js';
-import { encodeValue, littleEndian, rdbString } from '../commands/rdb/writer.js';
-import { encode } from '../commands/replies/reply.js';
-import type { Library } from '../commands/scripts/library-records.js';
-import { dateText } from '../env/date-text.js';
-import { Failure, respValue } from '../protocol/resp-client.js';
-import { typeNames } from '../store/collections.js';
-import { defaultLimits } from '../store/store.js';
+import { typeNames } from '../../core/store/collections.js';
+import { defaultLimits } from '../../core/store/store.js';
+import { callCommand } from '../../execution/commands/commands.js';
+import { hasDeadlines } from '../../execution/commands/fields/deadlines.js';
+import { openHash } from '../../execution/commands/fields/hash.js';
+import type { Keyspace } from '../../execution/commands/keyspace.js';
+import { Crc64, type Dialect, Encoding, Opcode, writtenVersions } from '../../execution/commands/rdb/format.js';
+import { libraryRecords } from '../../execution/commands/rdb/libraries.js';
+import { encodeValue, littleEndian, rdbString } from '../../execution/commands/rdb/writer.js';
+import { encode } from '../../execution/commands/replies/reply.js';
+import type { Library } from '../../execution/commands/scripts/library-records.js';
+import { fromLatin1 } from '../../shared/base/latin1.js';
+import { dateText } from '../../shared/env/date-text.js';
+import { Failure, respValue } from '../../shared/protocol/resp-client.js';
 import { CliError, printable } from '../terminal/report.js';
 import { type Ask, type FieldTtls, partsOf } from './collections.js';
 import { isExpiring, type Part, type Row, scopeFields } from './source.js';

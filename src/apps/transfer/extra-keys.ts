@@ -2,11 +2,11 @@
  * Finds the keys of a cluster that a source lacks, for `import --delete-extra`. The names of both sides go to a
  * temporary file in buckets, so only one bucket of them is in memory at a time.
  */
-import type { Address } from '../client/address.js';
-import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
-import { ownerKey } from '../protocol/lock-keys.js';
-import { Failure } from '../protocol/resp-client.js';
-import { defaultLimits } from '../store/store.js';
+import type { Address } from '../../client/address.js';
+import { defaultLimits } from '../../core/store/store.js';
+import { DATABASE_COUNT, isDatabase } from '../../shared/protocol/databases.js';
+import { ownerKey } from '../../shared/protocol/lock-keys.js';
+import { Failure } from '../../shared/protocol/resp-client.js';
 import { CliError } from '../terminal/report.js';
 import { ClusterReader } from './cluster-reader.js';
 import { split } from './collections.js';

@@ -3,8 +3,8 @@
  * etcdctl and of `consul kv export`.
  */
 
-import { isoDate, parseIsoDate } from '../client/iso-date.js';
-import { databaseForm, isDatabase } from '../protocol/databases.js';
+import { isoDate, parseIsoDate } from '../../client/iso-date.js';
+import { databaseForm, isDatabase } from '../../shared/protocol/databases.js';
 import { CliError, printable } from '../terminal/report.js';
 import { split } from './collections.js';
 import { ConsulReader } from './json/consul.js';

@@ -6,17 +6,17 @@
  */
 
 import { isUtf8 } from 'node:buffer';
-import { toLatin1 } from '../base/latin1.js';
-import type { Engine } from '../client/core/engine.js';
-import { hasCode } from '../client/core/errors.js';
-import { hasShape } from '../client/tables/definition.js';
-import { catalogKey, indexesIn, objectIn, recordKey } from '../client/tables/layout.js';
-import { adoptCatalog, dropIfEmpty, sweepEntries } from '../client/tables/lifecycle.js';
-import { Load } from '../client/tables/load.js';
-import type { RecordWrite, Step } from '../client/tables/load-plan.js';
-import { definitionOf, isCatalog, storedCatalog, tableKeyOf } from '../client/tables/open.js';
-import { describeIndex } from '../client/tables/problems.js';
-import { verify } from '../client/tables/verify.js';
+import type { Engine } from '../../client/core/engine.js';
+import { hasCode } from '../../client/core/errors.js';
+import { hasShape } from '../../client/tables/definition.js';
+import { catalogKey, indexesIn, objectIn, recordKey } from '../../client/tables/layout.js';
+import { adoptCatalog, dropIfEmpty, sweepEntries } from '../../client/tables/lifecycle.js';
+import { Load } from '../../client/tables/load.js';
+import type { RecordWrite, Step } from '../../client/tables/load-plan.js';
+import { definitionOf, isCatalog, storedCatalog, tableKeyOf } from '../../client/tables/open.js';
+import { describeIndex } from '../../client/tables/problems.js';
+import { verify } from '../../client/tables/verify.js';
+import { toLatin1 } from '../../shared/base/latin1.js';
 import { CliError, printable, printNotice } from '../terminal/report.js';
 import { displayKey, type ImportStats } from './import-stats.js';
 import { storedBytes } from './memory-estimate.js';

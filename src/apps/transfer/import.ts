@@ -19,18 +19,18 @@
  * that a killed import leaves no half collection for the next import to keep. The next import reuses the temporary
  * name, which removes the leftover.
  */
-import type { Address } from '../client/address.js';
-import { Connection } from '../client/connection.js';
-import { Engine } from '../client/core/engine.js';
-import { DistributedError, replyOf } from '../client/core/errors.js';
-import type { Failure } from '../client/core/greeting.js';
-import { Members } from '../client/core/members.js';
-import { Pipeline } from '../client/core/pipeline.js';
-import { realPlatform } from '../client/core/real-platform.js';
-import type { Answer } from '../client/core/reply.js';
-import type { ErrorReply } from '../client/error-reply.js';
-import { isLockKey } from '../protocol/lock-keys.js';
-import { defaultLimits } from '../store/store.js';
+import type { Address } from '../../client/address.js';
+import { Connection } from '../../client/connection.js';
+import { Engine } from '../../client/core/engine.js';
+import { DistributedError, replyOf } from '../../client/core/errors.js';
+import type { Failure } from '../../client/core/greeting.js';
+import { Members } from '../../client/core/members.js';
+import { Pipeline } from '../../client/core/pipeline.js';
+import { realPlatform } from '../../client/core/real-platform.js';
+import type { Answer } from '../../client/core/reply.js';
+import type { ErrorReply } from '../../client/error-reply.js';
+import { defaultLimits } from '../../core/store/store.js';
+import { isLockKey } from '../../shared/protocol/lock-keys.js';
 import { CliError, printable, printNotice, reasonOf, refusal } from '../terminal/report.js';
 import { bytesIn, commandsOf, split } from './collections.js';
 import { type Consent, confirmDeletion } from './consent.js';

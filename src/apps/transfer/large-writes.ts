@@ -5,15 +5,15 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { toLatin1 } from '../base/latin1.js';
-import { type Address, formatAddress } from '../client/address.js';
-import { Connection } from '../client/connection.js';
-import { watchReplyTimeout } from '../client/reply-timeout.js';
-import { dial } from '../client/tls.js';
-import { maxLimits } from '../commands/limits.js';
-import { whyClosed } from '../env/reasons.js';
-import { Failure, ReplyDecoder, type RespValue, respRequest } from '../protocol/resp-client.js';
-import { defaultLimits } from '../store/store.js';
+import { type Address, formatAddress } from '../../client/address.js';
+import { Connection } from '../../client/connection.js';
+import { watchReplyTimeout } from '../../client/reply-timeout.js';
+import { dial } from '../../client/tls.js';
+import { defaultLimits } from '../../core/store/store.js';
+import { maxLimits } from '../../execution/commands/limits.js';
+import { toLatin1 } from '../../shared/base/latin1.js';
+import { whyClosed } from '../../shared/env/reasons.js';
+import { Failure, ReplyDecoder, type RespValue, respRequest } from '../../shared/protocol/resp-client.js';
 import { CliError } from '../terminal/report.js';
 import { waitForOpen } from './download.js';
 import type { Args } from './source.js';

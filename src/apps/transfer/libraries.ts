@@ -1,5 +1,5 @@
 /** Loads the function libraries that an import found, replacing those of the same name unless `--if-absent`. */
-import type { Address } from '../client/address.js';
+import type { Address } from '../../client/address.js';
 import { printable, printNotice } from '../terminal/report.js';
 import { displayKey } from './import-stats.js';
 import { writeLarge } from './large-writes.js';

@@ -1,11 +1,11 @@
 /** Whether the keys of a dry run can fit the cluster's memory limit. Sizes are lower bounds. */
 
-import { formatBytes } from '../base/sizes.js';
-import { logicalSize } from '../store/store.js';
+import { logicalSize } from '../../core/store/store.js';
+import { formatBytes } from '../../shared/base/sizes.js';
 import { bytesIn } from './collections.js';
 import { type Item, isExpiring, type Part, type Row } from './source.js';
 
-/** Estimates a row's stored size, assuming full pages (src/commands/collections/entries.ts). */
+/** Estimates a row's stored size, assuming full pages (src/execution/commands/collections/entries.ts). */
 function rowBytes(type: Part['type'], row: Row): number {
   // A sorted set stores each member in two trees, with an 8-byte score. A stream id takes 16 bytes.
   if (type === 'zset') return 2 * (2 + 8 + row[0]!.length);

@@ -6,7 +6,7 @@
  * expiry date of a key or hash field is *shifted* 95 years into the future. TTLs are first capped at 40 years, so that
  * a shifted date cannot be mistaken for a real one.
  */
-import { isLockKey } from '../protocol/lock-keys.js';
+import { isLockKey } from '../../shared/protocol/lock-keys.js';
 
 /** This key exists in database 0 while an import is unfinished. It is not part of the imported data. */
 export const POSITION_KEY = 'distributed:import';

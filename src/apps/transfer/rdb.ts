@@ -1,5 +1,5 @@
-/** An RDB file as a source of `distributed import`. src/commands/rdb/format.ts has the layout. */
-import { maxLimits } from '../commands/limits.js';
+/** An RDB file as a source of `distributed import`. src/execution/commands/rdb/format.ts has the layout. */
+import { maxLimits } from '../../execution/commands/limits.js';
 import {
   BadRdb,
   corruptionError,
@@ -8,11 +8,11 @@ import {
   MAX_REDIS_VERSION,
   Opcode,
   VALKEY_VERSION,
-} from '../commands/rdb/format.js';
-import { Input, type Parser } from '../commands/rdb/input.js';
-import type { Element } from '../commands/rdb/streams.js';
-import { type CollectionFormat, collectionFormat } from '../commands/rdb/values.js';
-import { isDatabase } from '../protocol/databases.js';
+} from '../../execution/commands/rdb/format.js';
+import { Input, type Parser } from '../../execution/commands/rdb/input.js';
+import type { Element } from '../../execution/commands/rdb/streams.js';
+import { type CollectionFormat, collectionFormat } from '../../execution/commands/rdb/values.js';
+import { isDatabase } from '../../shared/protocol/databases.js';
 import { CliError } from '../terminal/report.js';
 import { bytesIn, partBytes, partRows } from './collections.js';
 import { displayKey } from './import-stats.js';

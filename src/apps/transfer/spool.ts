@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
-import { DiskError, type DiskFile } from '../env/env.js';
-import { realDisk } from '../env/real-disk.js';
+import { DiskError, type DiskFile } from '../../shared/env/env.js';
+import { realDisk } from '../../shared/env/real-disk.js';
 import { CliError } from '../terminal/report.js';
 
 const LENGTH_BYTES = 4;

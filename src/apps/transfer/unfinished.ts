@@ -1,8 +1,8 @@
 /** The warnings of commands that meet an unfinished `import --follow` (position.ts). They never change an exit code. */
-import type { Address } from '../client/address.js';
-import type { Backup } from '../replica/backup/file.js';
-import { recordsIn } from '../replica/backup/records.js';
-import { isUserKind } from '../store/collections.js';
+import type { Address } from '../../client/address.js';
+import type { Backup } from '../../core/replica/backup/file.js';
+import { recordsIn } from '../../core/replica/backup/records.js';
+import { isUserKind } from '../../core/store/collections.js';
 import { CliError, printNotice } from '../terminal/report.js';
 import { ClusterReader } from './cluster-reader.js';
 import { POSITION_KEY } from './position.js';

@@ -6,8 +6,8 @@
  * - `POST api/NAME` takes `Requests[NAME]['request']` as JSON. Status 200 has the `reply`, any other a `Problem`.
  * - `api/events` is a WebSocket. The server sends `ServerEvent`s as JSON, and the page `ConsoleInput`s.
  */
-import type { Usage } from '../client/usage.js';
-import type { Shortage } from '../protocol/shortage.js';
+import type { Usage } from '../../client/usage.js';
+import type { Shortage } from '../../shared/protocol/shortage.js';
 
 /**
  * A key or value. As in the line protocol, a byte that is not part of valid UTF-8 is a lone surrogate, from U+DC80 for

@@ -11,10 +11,10 @@
  */
 import { randomUUID } from 'node:crypto';
 import { on } from 'node:events';
-import type { Address } from '../client/address.js';
-import { loginFor } from '../client/login.js';
-import { dial } from '../client/tls.js';
-import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
+import type { Address } from '../../client/address.js';
+import { loginFor } from '../../client/login.js';
+import { dial } from '../../client/tls.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../shared/protocol/resp-client.js';
 import type { Bytes, Edit, Expectation, KeyType } from './api.js';
 import { type Args, type ChangePage, type Link, toBuffer } from './link.js';
 import { hasReplyCode, messageOf, sentence, UiError, unknownOutcomeError } from './problem.js';

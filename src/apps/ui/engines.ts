@@ -1,8 +1,8 @@
 /** The clients of the library that the page's server uses, one for each database. They apply a write exactly once. */
-import { Connection } from '../client/connection.js';
-import { Engine } from '../client/core/engine.js';
-import { DistributedError, replyOf } from '../client/core/errors.js';
-import { realPlatform } from '../client/core/real-platform.js';
+import { Connection } from '../../client/connection.js';
+import { Engine } from '../../client/core/engine.js';
+import { DistributedError, replyOf } from '../../client/core/errors.js';
+import { realPlatform } from '../../client/core/real-platform.js';
 import type { Link } from './link.js';
 import { errorOf, unknownOutcomeError } from './problem.js';
 

@@ -6,8 +6,8 @@
  * jump, so keys that the page reads then are no older than the feed.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Address } from '../client/address.js';
-import { isLockKey } from '../client/coordination/keys.js';
+import type { Address } from '../../client/address.js';
+import { isLockKey } from '../../client/coordination/keys.js';
 import type { Bytes, Change, ServerEvent } from './api.js';
 import { deniedPauseMs } from './key-search.js';
 import { type ChangePage, Link } from './link.js';

@@ -1,7 +1,7 @@
 /** The requests about history. A reply holds a bounded part of it, with values cut. */
-import type { Core } from '../client/core/core.js';
-import { hasCode } from '../client/core/errors.js';
-import type { Moment } from '../client/history/history.js';
+import type { Core } from '../../client/core/core.js';
+import { hasCode } from '../../client/core/errors.js';
+import type { Moment } from '../../client/history/history.js';
 import {
   declarations,
   diffPages,
@@ -11,8 +11,8 @@ import {
   type StoredDifference,
   type StoredValue,
   versionPages,
-} from '../client/history/pages.js';
-import { textOf } from '../client/strings.js';
+} from '../../client/history/pages.js';
+import { textOf } from '../../client/strings.js';
 import type { Bytes, DeclaredHistory, Diff, KeptValue, RevertAction, Transition, VersionPage } from './api.js';
 import { maxElementLength, truncate } from './keys.js';
 import { prefixEnd, toBuffer } from './link.js';

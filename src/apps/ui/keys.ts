@@ -1,6 +1,6 @@
 /** Reads keys and values in pages, so that a request's size does not grow with the data. */
-import { fullPage } from '../client/range.js';
-import { folderOf } from '../client/usage.js';
+import { fullPage } from '../../client/range.js';
+import { folderOf } from '../../client/usage.js';
 import type { Bytes, Element, KeyRow, KeyType, Requests, Search, Value } from './api.js';
 import { type Args, globOf, type KeyPage, type Link, prefixEnd } from './link.js';
 import { hasReplyCode, UiError } from './problem.js';

@@ -2,10 +2,11 @@
  * Commands to one node, on a connection that opens when it is needed. Arguments and replies are JSON, whose strings are
  * the `Bytes` of the API, so keys and values pass through without conversion.
  */
-import { endOf } from '../base/prefix.js';
-import { type Address, Client, formatAddress } from '../client/client.js';
-import { ConnectionError } from '../client/connection.js';
-import { isErrorReply, parseError } from '../client/error-reply.js';
+
+import { type Address, Client, formatAddress } from '../../client/client.js';
+import { ConnectionError } from '../../client/connection.js';
+import { isErrorReply, parseError } from '../../client/error-reply.js';
+import { endOf } from '../../shared/base/prefix.js';
 import type { Bytes } from './api.js';
 import { errorOf, messageOf, sentence, UiError, unknownOutcomeError } from './problem.js';
 

@@ -1,13 +1,13 @@
 /**
- * Finds the locks, semaphores and elections (src/protocol/lock-keys.ts).
+ * Finds the locks, semaphores and elections (src/shared/protocol/lock-keys.ts).
  *
  * Their keys may lie anywhere among the others. So each request searches a bounded number of keys for the names of
  * locks, goes on where the last one stopped, and then reads the queues of all names that are known.
  */
 
-import { isLockKey, stampOf, suffixOf } from '../client/coordination/keys.js';
-import { rangePages } from '../client/range.js';
-import { lockNameOf, queuePrefix } from '../protocol/lock-keys.js';
+import { isLockKey, stampOf, suffixOf } from '../../client/coordination/keys.js';
+import { rangePages } from '../../client/range.js';
+import { lockNameOf, queuePrefix } from '../../shared/protocol/lock-keys.js';
 import type { Bytes, Lock, LockAttempt, Requests } from './api.js';
 import { type KeyPage, type Link, prefixEnd, toBuffer } from './link.js';
 

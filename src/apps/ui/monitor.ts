@@ -5,10 +5,10 @@
  * nothing but its own data.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { memberWarnings } from '../base/member-warnings.js';
-import { type Address, formatAddress, parseAddress } from '../client/address.js';
-import { shortagesOf } from '../protocol/shortage.js';
-import type { NodeStatus } from '../server/clients/status.js';
+import { type Address, formatAddress, parseAddress } from '../../client/address.js';
+import type { NodeStatus } from '../../node/server/clients/status.js';
+import { memberWarnings } from '../../shared/base/member-warnings.js';
+import { shortagesOf } from '../../shared/protocol/shortage.js';
 import type { Cluster, Election, Member, NodeSample, ProcessState, Sample, ServerEvent } from './api.js';
 import type { Link } from './link.js';
 import { Probe } from './probe.js';

@@ -1,8 +1,8 @@
 /** Sums and deletes the keys with a prefix. Each request does a bounded part, so the work ends when the page leaves. */
 
-import { tableKeyOf } from '../client/tables/open.js';
-import { type SizeSource, type Usage, UsageScan } from '../client/usage.js';
-import { isLockKey } from '../protocol/lock-keys.js';
+import { tableKeyOf } from '../../client/tables/open.js';
+import { type SizeSource, type Usage, UsageScan } from '../../client/usage.js';
+import { isLockKey } from '../../shared/protocol/lock-keys.js';
 import type { Bytes, Requests } from './api.js';
 import { type KeyPage, type Link, prefixEnd, toBuffer } from './link.js';
 import { UiError } from './problem.js';

@@ -1,6 +1,6 @@
 /** Polls the node at one address for status and metrics, with at most one request of each kind in flight. */
-import type { Address } from '../client/address.js';
-import type { NodeStatus } from '../server/clients/status.js';
+import type { Address } from '../../client/address.js';
+import type { NodeStatus } from '../../node/server/clients/status.js';
 import type { CacheSample, NodeSample } from './api.js';
 import { Link } from './link.js';
 import { messageOf, UiError } from './problem.js';

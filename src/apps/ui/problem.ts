@@ -1,5 +1,5 @@
 /** Errors as the page shows them: a sentence and a code. */
-import type { ErrorReply } from '../client/error-reply.js';
+import type { ErrorReply } from '../../client/error-reply.js';
 import type { Problem } from './api.js';
 
 export class UiError extends Error {

@@ -1,6 +1,6 @@
 /** Checks the JSON of a request. Each function returns a field, or throws a UiError that says what it should be. */
 
-import { databaseForm, isDatabase } from '../protocol/databases.js';
+import { databaseForm, isDatabase } from '../../shared/protocol/databases.js';
 import type { Bytes, Edit, Expectation, RecordEdit, RecordQuery, Search } from './api.js';
 import { UiError } from './problem.js';
 

@@ -2,7 +2,7 @@
  * Finds and reads the jobs of `schedule`, whose two keys src/client/messaging/schedule.ts describes. It searches for
  * those keys, because their stream may not exist yet. It reads only sizes and the first jobs, however many wait.
  */
-import { scheduleKeys } from '../client/messaging/schedule.js';
+import { scheduleKeys } from '../../client/messaging/schedule.js';
 import type { Bytes, Schedule, ScheduledJob } from './api.js';
 import { KeySearches, maxFound, type SearchPage, workPerCommand } from './key-search.js';
 import { globOf, type Link, toBuffer } from './link.js';

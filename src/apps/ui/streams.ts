@@ -1,5 +1,5 @@
 /** Finds streams, with their consumer groups and dead letters, and reads each backlog at a cost that does not grow. */
-import { retryOwner } from '../client/messaging/repeats.js';
+import { retryOwner } from '../../client/messaging/repeats.js';
 import type { Bytes, DeadLetters, Requests, StreamGroup } from './api.js';
 import { KeySearches, maxFound, type SearchPage, workPerCommand } from './key-search.js';
 import { globOf, type Link } from './link.js';

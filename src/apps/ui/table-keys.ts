@@ -1,6 +1,6 @@
 /** Tells the Keys view which keys belong to a table. It must not write those, because that would bypass the indexes. */
-import { catalogKey } from '../client/tables/layout.js';
-import { isCatalog, tableKeyOf } from '../client/tables/open.js';
+import { catalogKey } from '../../client/tables/layout.js';
+import { isCatalog, tableKeyOf } from '../../client/tables/open.js';
 import type { Bytes, Owner } from './api.js';
 import type { Link } from './link.js';
 import { hasReplyCode } from './problem.js';

@@ -1,18 +1,19 @@
 /** The requests of the Tables view. They use the client library, so every write maintains the catalog's indexes. */
-import { firstRoundedNumber } from '../base/json-numbers.js';
-import { hasCode } from '../client/core/errors.js';
-import type { Target } from '../client/db/keys.js';
-import type { Access } from '../client/tables/access.js';
-import { openTable } from '../client/tables/db-table.js';
-import { expiresField, takeTtl } from '../client/tables/expires.js';
-import { type Fields, isObject, recordKey } from '../client/tables/layout.js';
-import { definitionOf, storedIndexes, tableNames } from '../client/tables/open.js';
-import { isTableError } from '../client/tables/problems.js';
-import { query } from '../client/tables/query.js';
-import { inTransaction, run } from '../client/tables/run.js';
-import { encode } from '../client/tables/schema/records.js';
-import { selectPage } from '../client/tables/selection.js';
-import { change } from '../client/tables/write.js';
+
+import { hasCode } from '../../client/core/errors.js';
+import type { Target } from '../../client/db/keys.js';
+import type { Access } from '../../client/tables/access.js';
+import { openTable } from '../../client/tables/db-table.js';
+import { expiresField, takeTtl } from '../../client/tables/expires.js';
+import { type Fields, isObject, recordKey } from '../../client/tables/layout.js';
+import { definitionOf, storedIndexes, tableNames } from '../../client/tables/open.js';
+import { isTableError } from '../../client/tables/problems.js';
+import { query } from '../../client/tables/query.js';
+import { inTransaction, run } from '../../client/tables/run.js';
+import { encode } from '../../client/tables/schema/records.js';
+import { selectPage } from '../../client/tables/selection.js';
+import { change } from '../../client/tables/write.js';
+import { firstRoundedNumber } from '../../shared/base/json-numbers.js';
 import type { Cell, RecordEdit, RecordQuery, Requests, TableCheck } from './api.js';
 import type { Engines } from './engines.js';
 import type { Link } from './link.js';

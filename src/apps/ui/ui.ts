@@ -8,9 +8,9 @@
  * and the next request or tick tries again. Histories, tabs and unread events are bounded.
  */
 import type { WebSocket } from 'ws';
-import type { Address } from '../client/address.js';
-import type { Core } from '../client/core/core.js';
-import type { Moment } from '../client/history/history.js';
+import type { Address } from '../../client/address.js';
+import type { Core } from '../../client/core/core.js';
+import type { Moment } from '../../client/history/history.js';
 import { ActivityReader } from './activity.js';
 import type { Bytes, NodeAction, ProcessState, Requests, ServerEvent } from './api.js';
 import { ClientReader } from './clients.js';

@@ -1,6 +1,6 @@
 /** The commands `distributed cache …` and their flags. */
 import { type Command, InvalidArgumentError } from 'commander';
-import { cachePrefixForm, isCachePrefix } from '../../protocol/cluster.js';
+import { cachePrefixForm, isCachePrefix } from '../../shared/protocol/cluster.js';
 import { type AtFlags, addAt, dbFlag } from '../at.js';
 
 const cacheHelp = `

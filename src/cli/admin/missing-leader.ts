@@ -1,6 +1,6 @@
 /** Explains to the user of `distributed status` why a cluster has no leader, and what to do about it. */
 
-import type { NodeStatus } from '../../server/clients/status.js';
+import type { NodeStatus } from '../../node/server/clients/status.js';
 
 /** What the explanation needs of a member. It has no status if it does not answer. */
 interface Member {

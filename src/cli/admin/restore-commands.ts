@@ -1,6 +1,6 @@
 /** The command line of `backup restore` and `recover`. */
 import type { Command } from 'commander';
-import { launchOptionTable, nodeOptionTable } from '../../config/option-table.js';
+import { launchOptionTable, nodeOptionTable } from '../../core/config/option-table.js';
 import { addOpenFlags } from '../data/open-flags.js';
 import { flagOf, option } from '../flag.js';
 import * as values from '../values.js';

@@ -1,7 +1,7 @@
 /** The commands `distributed user …` and their flags. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
-import { CliError, table } from '../../terminal/report.js';
+import { CliError, table } from '../../apps/terminal/report.js';
+import { TELL_UNCONFIRMED } from '../../shared/protocol/resp-client.js';
 import { type AtFlags, addAt } from '../at.js';
 import { askSecrets, readPasswords } from '../password-input.js';
 

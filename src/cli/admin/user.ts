@@ -1,13 +1,14 @@
 /** Runs `distributed user …`, which shows and changes a cluster's users through the Redis ACL command. */
-import { toLatin1 } from '../../base/latin1.js';
+
+import { CliError } from '../../apps/terminal/report.js';
 import { type Address, formatAddress } from '../../client/address.js';
 import { unknownOutcome } from '../../client/cluster.js';
 import { Connection, ConnectionError, describeSocketError, NoReply } from '../../client/connection.js';
 import { dial } from '../../client/tls.js';
-import { realSecrets } from '../../env/real-secrets.js';
-import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
-import { digestOf, isScryptHash, matchesPassword } from '../../replica/users/secrets.js';
-import { CliError } from '../../terminal/report.js';
+import { digestOf, isScryptHash, matchesPassword } from '../../core/replica/users/secrets.js';
+import { toLatin1 } from '../../shared/base/latin1.js';
+import { realSecrets } from '../../shared/env/real-secrets.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../shared/protocol/resp-client.js';
 
 /** Longer than the time that a node waits for a leader. */
 const replyTimeoutMs = 20_000;

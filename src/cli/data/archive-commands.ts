@@ -1,7 +1,7 @@
 /** The command lines of `backup follow` and `backup list`. */
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError } from 'commander';
-import { shellSyntaxInPath } from '../../base/shell-syntax.js';
+import { shellSyntaxInPath } from '../../shared/base/shell-syntax.js';
 import { addAt } from '../at.js';
 import { option } from '../flag.js';
 import * as values from '../values.js';

@@ -1,16 +1,16 @@
 /** Runs `distributed backup follow` and `distributed backup list`. */
-import { recipientsIn } from '../../archive/age-keys.js';
-import { gapBetween, listHistories, type Run } from '../../archive/catalog.js';
-import { encrypterFor } from '../../archive/encryption.js';
-import { Follower } from '../../archive/follower.js';
-import { selectHistories } from '../../archive/plan.js';
-import { Retention } from '../../archive/retention.js';
-import { openStorage } from '../../archive/storage.js';
-import { formatBytes } from '../../base/sizes.js';
-import { dateText } from '../../env/date-text.js';
-import { logToStderr, printNotice } from '../../terminal/report.js';
-import { onOrphaned, onSignals } from '../../terminal/signals.js';
-import { pluralize, print } from '../../transfer/streams.js';
+import { recipientsIn } from '../../apps/archive/age-keys.js';
+import { gapBetween, listHistories, type Run } from '../../apps/archive/catalog.js';
+import { encrypterFor } from '../../apps/archive/encryption.js';
+import { Follower } from '../../apps/archive/follower.js';
+import { selectHistories } from '../../apps/archive/plan.js';
+import { Retention } from '../../apps/archive/retention.js';
+import { openStorage } from '../../apps/archive/storage.js';
+import { logToStderr, printNotice } from '../../apps/terminal/report.js';
+import { onOrphaned, onSignals } from '../../apps/terminal/signals.js';
+import { pluralize, print } from '../../apps/transfer/streams.js';
+import { formatBytes } from '../../shared/base/sizes.js';
+import { dateText } from '../../shared/env/date-text.js';
 import type { AtFlags } from '../at.js';
 import { unblockTerminal } from '../outputs.js';
 

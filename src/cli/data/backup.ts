@@ -2,16 +2,16 @@
 import { randomBytes } from 'node:crypto';
 import { accessSync, constants, readdirSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { type OpenOptions, openBackup } from '../../archive/open.js';
+import { type OpenOptions, openBackup } from '../../apps/archive/open.js';
+import { CliError, printNotice } from '../../apps/terminal/report.js';
+import { onSignals } from '../../apps/terminal/signals.js';
+import { download } from '../../apps/transfer/download.js';
+import { describeFileError, interruptible, pluralize, print, withProgress } from '../../apps/transfer/streams.js';
+import { withImportWarning } from '../../apps/transfer/unfinished.js';
 import type { Address } from '../../client/address.js';
-import { DiskError } from '../../env/env.js';
-import { realDisk } from '../../env/real-disk.js';
-import { type Backup, dateOf, encodeBackup, writeBackup } from '../../replica/backup/file.js';
-import { CliError, printNotice } from '../../terminal/report.js';
-import { onSignals } from '../../terminal/signals.js';
-import { download } from '../../transfer/download.js';
-import { describeFileError, interruptible, pluralize, print, withProgress } from '../../transfer/streams.js';
-import { withImportWarning } from '../../transfer/unfinished.js';
+import { type Backup, dateOf, encodeBackup, writeBackup } from '../../core/replica/backup/file.js';
+import { DiskError } from '../../shared/env/env.js';
+import { realDisk } from '../../shared/env/real-disk.js';
 
 export async function saveBackup(addresses: readonly Address[], path: string): Promise<void> {
   if (path === '-' && process.stdout.isTTY)

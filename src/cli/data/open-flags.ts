@@ -1,4 +1,4 @@
-/** The flags of the commands that read a backup: `OpenOptions` of src/archive/open.ts. */
+/** The flags of the commands that read a backup: `OpenOptions` of src/apps/archive/open.ts. */
 import { type Command, InvalidArgumentError } from 'commander';
 import { option } from '../flag.js';
 import * as values from '../values.js';

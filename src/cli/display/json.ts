@@ -2,7 +2,7 @@
  * Reads JSON token by token. `JSON.parse` alone would change what the user sees: it rounds long numbers, and moves
  * fields whose names are numbers to the front.
  */
-import { printable } from '../../terminal/report.js';
+import { printable } from '../../apps/terminal/report.js';
 import { closingQuote } from '../shell/typed.js';
 import type { Paint } from './style.js';
 

@@ -5,15 +5,15 @@
  * Invariant: every text of a table is printable.
  */
 
-import { CommandSet } from '../../protocol/command-sets/command-set.js';
+import { printable } from '../../apps/terminal/report.js';
+import { CommandSet } from '../../shared/protocol/command-sets/command-set.js';
 import {
   blockingSortedSetPops,
   hashCommands,
   pairScans,
   sortedSetCommands,
   sortedSetPops,
-} from '../../protocol/command-sets/shell.js';
-import { printable } from '../../terminal/report.js';
+} from '../../shared/protocol/command-sets/shell.js';
 import { type Json, pairsOf } from './json.js';
 import type { Cell } from './layout.js';
 import { linesOf, quoted, quoteIfAmbiguous } from './words.js';

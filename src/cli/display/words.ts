@@ -1,5 +1,5 @@
 /** Keys and values as a terminal may show them. A lone surrogate stands for a byte, as in the line protocol. */
-import { printable } from '../../terminal/report.js';
+import { printable } from '../../apps/terminal/report.js';
 
 export { textOf } from '../../client/strings.js';
 

@@ -1,4 +1,8 @@
 /** `history diff` and `history revert`. Each resolves with its exit code. */
+
+import { noteCluster } from '../../apps/terminal/call.js';
+import { CliError, printNotice } from '../../apps/terminal/report.js';
+import { pluralize } from '../../apps/transfer/streams.js';
 import { formatAddress } from '../../client/address.js';
 import { hasCode } from '../../client/core/errors.js';
 import { prefixRange } from '../../client/db/keys.js';
@@ -11,9 +15,6 @@ import {
   type StoredValue,
 } from '../../client/history/pages.js';
 import { shellWord } from '../../client/tables/problems.js';
-import { noteCluster } from '../../terminal/call.js';
-import { CliError, printNotice } from '../../terminal/report.js';
-import { pluralize } from '../../transfer/streams.js';
 import { isConfirmed } from '../confirm.js';
 import { quoteIfAmbiguous, textOf } from '../display/words.js';
 import { withCluster } from '../verbs/cluster.js';

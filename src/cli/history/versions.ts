@@ -1,4 +1,6 @@
 /** `history show`, and the reads of `get` and `list` with `--as-of`. */
+
+import { CliError, printNotice } from '../../apps/terminal/report.js';
 import type { Core } from '../../client/core/core.js';
 import { prefixRange } from '../../client/db/keys.js';
 import type { Moment } from '../../client/history/history.js';
@@ -10,7 +12,6 @@ import {
   statePages,
   versionPages,
 } from '../../client/history/pages.js';
-import { CliError, printNotice } from '../../terminal/report.js';
 import { quoted, textOf } from '../display/words.js';
 import { withCluster } from '../verbs/cluster.js';
 import { paint, print } from '../verbs/output.js';

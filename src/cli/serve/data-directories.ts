@@ -1,12 +1,12 @@
 /** Reads the data directories of nodes before the nodes are started. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { realDisk } from '../../env/real-disk.js';
-import { readBootstrap } from '../../log/bootstrap-record.js';
-import { readMeta } from '../../log/meta.js';
-import type { BootstrapRecord } from '../../log/types.js';
-import { crc32c } from '../../store/crc32c.js';
-import { CliError } from '../../terminal/report.js';
+import { CliError } from '../../apps/terminal/report.js';
+import { readBootstrap } from '../../core/log/bootstrap-record.js';
+import { readMeta } from '../../core/log/meta.js';
+import type { BootstrapRecord } from '../../core/log/types.js';
+import { crc32c } from '../../core/store/crc32c.js';
+import { realDisk } from '../../shared/env/real-disk.js';
 
 export const nodeDirOf = (dataDir: string, id: number): string => join(dataDir, `node-${id}`);
 
@@ -28,7 +28,7 @@ export const bootstrapOf = (dataDir: string, id: number) => bootstrapIn(nodeDirO
 
 /**
  * Whether the directory of the node holds writes that its cluster does not know. The node does not serve until the
- * operator has decided what to do with them (src/replica/membership/notes.ts).
+ * operator has decided what to do with them (src/core/replica/membership/notes.ts).
  */
 export const hasStrayWrites = (dataDir: string, id: number): boolean =>
   existsSync(join(nodeDirOf(dataDir, id), 'stray'));

@@ -1,8 +1,9 @@
 /** The part of `distributed up --etcd` that follows the start of the nodes. */
+
+import { announce, printNotice } from '../../apps/terminal/report.js';
 import type { Address } from '../../client/address.js';
 import { Db } from '../../client/db/db.js';
 import { declarations } from '../../client/history/pages.js';
-import { announce, printNotice } from '../../terminal/report.js';
 import { withCluster } from '../verbs/cluster.js';
 import { upHost } from './data-directories.js';
 

@@ -21,10 +21,10 @@ import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { toHex } from '../../base/bytes.js';
-import type { LogLevel } from '../../config/options.js';
-import { CliError, isWarning, noticeIn } from '../../terminal/report.js';
-import type { NodeAction, ProcessState } from '../../ui/api.js';
+import { CliError, isWarning, noticeIn } from '../../apps/terminal/report.js';
+import type { NodeAction, ProcessState } from '../../apps/ui/api.js';
+import type { LogLevel } from '../../core/config/options.js';
+import { toHex } from '../../shared/base/bytes.js';
 import { bootstrapOf, hasStrayWrites, membersBeyond, nodeDirOf, upHost } from './data-directories.js';
 import { type NodeReport, readReport } from './node-report.js';
 

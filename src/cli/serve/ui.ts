@@ -2,10 +2,10 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { announce, CliError } from '../../terminal/report.js';
-import { onOrphaned, onSignals } from '../../terminal/signals.js';
-import type { HttpServer } from '../../ui/http.js';
-import { type LocalNodes, startUi } from '../../ui/ui.js';
+import { announce, CliError } from '../../apps/terminal/report.js';
+import { onOrphaned, onSignals } from '../../apps/terminal/signals.js';
+import type { HttpServer } from '../../apps/ui/http.js';
+import { type LocalNodes, startUi } from '../../apps/ui/ui.js';
 import { when } from '../data/moment.js';
 import type { ClusterClientOptions } from '../shell/cluster-client.js';
 import { Console } from '../shell/console.js';

@@ -1,10 +1,11 @@
 /** Runs `distributed up` (`npm start`): a cluster on this machine, and on a terminal also the CLI. */
+
+import { noteCluster, withInvocation } from '../../apps/terminal/call.js';
+import { announce, isLogFull } from '../../apps/terminal/report.js';
+import { onOrphaned, onSignals } from '../../apps/terminal/signals.js';
+import type { HttpServer } from '../../apps/ui/http.js';
 import { parseAddress } from '../../client/address.js';
-import type { LogLevel } from '../../config/options.js';
-import { noteCluster, withInvocation } from '../../terminal/call.js';
-import { announce, isLogFull } from '../../terminal/report.js';
-import { onOrphaned, onSignals } from '../../terminal/signals.js';
-import type { HttpServer } from '../../ui/http.js';
+import type { LogLevel } from '../../core/config/options.js';
 import { unblockTerminal } from '../outputs.js';
 import { historyPath } from '../shell/history.js';
 import { Terminal } from '../shell/terminal.js';

@@ -3,10 +3,10 @@
  * misspelled one has no effect. Either could make the node start a new cluster in place of its own.
  */
 import type { Option } from 'commander';
-import { emptySettingsWarning } from '../../base/empty-settings.js';
-import { optionTable } from '../../config/option-table.js';
-import type { NodeOptions } from '../../config/options.js';
-import { CliError } from '../../terminal/report.js';
+import { CliError } from '../../apps/terminal/report.js';
+import { optionTable } from '../../core/config/option-table.js';
+import type { NodeOptions } from '../../core/config/options.js';
+import { emptySettingsWarning } from '../../shared/base/empty-settings.js';
 import { flagsOf, isServiceLink, variableOf } from '../flag.js';
 import { editDistance, nearestName } from '../shell/spelling.js';
 import { bootstrapIn } from './data-directories.js';

@@ -1,8 +1,9 @@
 /** Notices a typed command that would write a table's key without its indexes. It never changes the command. */
+
+import { withInvocation } from '../../apps/terminal/call.js';
 import { encodeLine } from '../../client/line-codec.js';
 import { catalogKey } from '../../client/tables/layout.js';
 import { isCatalog, type TableKey, tableKeyOf } from '../../client/tables/open.js';
-import { withInvocation } from '../../terminal/call.js';
 import type { ClusterClient } from './cluster-client.js';
 import { keysOfLine } from './denied.js';
 import { withOwnConnection } from './keys.js';

@@ -1,6 +1,6 @@
 /** Runs `distributed cli`: a prompt on a terminal; on a pipe, a filter that turns commands into replies. */
 
-import { onSignals } from '../../terminal/signals.js';
+import { onSignals } from '../../apps/terminal/signals.js';
 import { historyPath } from './history.js';
 import { type PipeOptions, runPiped } from './pipe.js';
 import { Terminal } from './terminal.js';

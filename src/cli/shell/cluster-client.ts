@@ -47,6 +47,8 @@
  *   reply, the client sends nothing after it.
  * - The window bounds the bytes in memory: the caller stops sending while the client is `full`, until `drain`.
  */
+
+import { reasonOf, visible } from '../../apps/terminal/report.js';
 import { type Address, formatAddress } from '../../client/address.js';
 import {
   asksForRaw,
@@ -67,8 +69,7 @@ import { type ErrorReply, isErrorReply, parseError } from '../../client/error-re
 import type { Login } from '../../client/login.js';
 import { replyTimeoutFor, watchReplyTimeout } from '../../client/reply-timeout.js';
 import { leavesOutcomeUnknown } from '../../client/sequences.js';
-import { messages } from '../../protocol/commands.js';
-import { reasonOf, visible } from '../../terminal/report.js';
+import { messages } from '../../shared/protocol/commands.js';
 import { helpRefusal } from './help.js';
 import { multiNote, resolveAlias } from './multi.js';
 import { loginIn } from './passwords.js';

@@ -1,6 +1,6 @@
 /** Tab completion and argument hints, derived from the command table. */
-import { atomicClauses, type Command } from '../../protocol/commands.js';
-import { lineCommands } from '../../protocol/line-commands.js';
+import { atomicClauses, type Command } from '../../shared/protocol/commands.js';
+import { lineCommands } from '../../shared/protocol/line-commands.js';
 import { historyFormOf, historyForms } from '../history/forms.js';
 import { familyNames, streamCommands } from './help.js';
 

@@ -4,8 +4,9 @@
  *
  * Invariant: every command gets one reply, in order, so the oldest entry without one is the running command's.
  */
+
+import type { ConsoleEntry, ConsoleEvent, ConsoleInput, ConsoleStart } from '../../apps/ui/api.js';
 import { isErrorReply } from '../../client/error-reply.js';
-import type { ConsoleEntry, ConsoleEvent, ConsoleInput, ConsoleStart } from '../../ui/api.js';
 import { adviceFor } from './advice.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
 import { mayHoldPassword } from './passwords.js';

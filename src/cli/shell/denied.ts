@@ -1,7 +1,7 @@
 /** Names the keys of a denied command. The node's reply omits them, and cannot change because programs rely on it. */
-import { commandNamed } from '../../commands/table/lookup.js';
-import { atomicClauses, commands, messages } from '../../protocol/commands.js';
-import { keysIn } from '../../protocol/redis-keys.js';
+import { commandNamed } from '../../execution/commands/table/lookup.js';
+import { atomicClauses, commands, messages } from '../../shared/protocol/commands.js';
+import { keysIn } from '../../shared/protocol/redis-keys.js';
 import { parseJson } from '../display/json.js';
 import { quoted } from '../display/words.js';
 import { wordsOf } from './typed.js';

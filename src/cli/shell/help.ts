@@ -1,8 +1,9 @@
 /** HELP on a terminal: the commands by family, from the command table. The node explains single commands. */
-import { type Command, signature } from '../../protocol/commands.js';
-import { lineCommands } from '../../protocol/line-commands.js';
-import { redisCommands } from '../../protocol/redis-commands.js';
-import { printable } from '../../terminal/report.js';
+
+import { printable } from '../../apps/terminal/report.js';
+import { type Command, signature } from '../../shared/protocol/commands.js';
+import { lineCommands } from '../../shared/protocol/line-commands.js';
+import { redisCommands } from '../../shared/protocol/redis-commands.js';
 import { hangingIndent, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
 import { historyForms } from '../history/forms.js';
 import { aliases } from './multi.js';

@@ -3,13 +3,13 @@
  * of an open transaction and could make its COMMIT fail, or wait behind a blocking command.
  */
 
-import { prefixEnd } from '../../base/prefix.js';
 import { type Address, parseAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
 import type { Word } from '../../client/line-codec.js';
 import { encodeLine } from '../../client/line-codec.js';
 import { fullPage } from '../../client/range.js';
 import { decodeString } from '../../client/strings.js';
+import { prefixEnd } from '../../shared/base/prefix.js';
 import { quoted } from '../display/words.js';
 import { type Completions, commonPrefix } from './completion.js';
 

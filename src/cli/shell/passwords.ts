@@ -1,8 +1,8 @@
 /** Recognizes lines that may contain a password, which the CLI neither saves nor repeats. */
 
 import type { Login } from '../../client/login.js';
-import { takingPasswords } from '../../protocol/command-sets/shell.js';
-import { lineCommands } from '../../protocol/line-commands.js';
+import { takingPasswords } from '../../shared/protocol/command-sets/shell.js';
+import { lineCommands } from '../../shared/protocol/line-commands.js';
 import { editDistance } from './spelling.js';
 import { argsOf, InputConverter } from './typed.js';
 

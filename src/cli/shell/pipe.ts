@@ -11,11 +11,11 @@
  */
 import { fstatSync } from 'node:fs';
 import { Readable, type Writable } from 'node:stream';
-import { Fifo } from '../../base/fifo.js';
-import { asUtf8 } from '../../base/text.js';
+import { cannotWrite, isReaderGone, printable, printNotice } from '../../apps/terminal/report.js';
 import { isErrorReply } from '../../client/error-reply.js';
 import { LineSplitter } from '../../client/lines.js';
-import { cannotWrite, isReaderGone, printable, printNotice } from '../../terminal/report.js';
+import { Fifo } from '../../shared/base/fifo.js';
+import { asUtf8 } from '../../shared/base/text.js';
 import { adviceFor } from './advice.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
 import { mustSucceed } from './refusals.js';

@@ -4,7 +4,7 @@
  * The CLI does not send such a line. It also ends a script or a paste there, and at a line that `mustSucceed` and
  * fails, because what follows may be no command at all, or may be meant for another database.
  */
-import { lineCommands } from '../../protocol/line-commands.js';
+import { lineCommands } from '../../shared/protocol/line-commands.js';
 import { streamCommands } from './help.js';
 import { aliases } from './multi.js';
 import { nameOf, wordsOf } from './typed.js';

@@ -5,8 +5,8 @@
  * Invariant: every text from a node passes `printable`.
  */
 
-import { nameScans, reportCommands } from '../../protocol/command-sets/shell.js';
-import { printable } from '../../terminal/report.js';
+import { printable } from '../../apps/terminal/report.js';
+import { nameScans, reportCommands } from '../../shared/protocol/command-sets/shell.js';
 import { indentJson, type Json, parseJson } from '../display/json.js';
 import { hangingIndent, narrowed, table, type View, wrap } from '../display/layout.js';
 import {

@@ -1,6 +1,6 @@
 /** Ctrl-R: the incremental search backwards through the history, with the keys of bash. */
 import type { Key } from 'node:readline';
-import { printable } from '../../terminal/report.js';
+import { printable } from '../../apps/terminal/report.js';
 
 export class HistorySearch {
   /** The history lines, newest first. */

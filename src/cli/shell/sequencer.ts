@@ -8,7 +8,7 @@
  */
 import { isStale, sessionCommandOf, takesSequence } from '../../client/command-kind.js';
 import { longestLine, Session, type SessionOutcome } from '../../client/core/session.js';
-import { messages } from '../../protocol/commands.js';
+import { messages } from '../../shared/protocol/commands.js';
 
 /** What the sequencer needs to know about a line. */
 export interface Line {

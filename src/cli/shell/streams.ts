@@ -6,14 +6,14 @@
  * one node, so it ends with its connection.
  */
 import { isUtf8 } from 'node:buffer';
+import { CliError } from '../../apps/terminal/report.js';
 import { type Address, formatAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
 import { DistributedError } from '../../client/core/errors.js';
 import { defaultLoginTimeoutMs, type Login, loginFor } from '../../client/login.js';
 import { encodeRequest, type Frame, FrameReader } from '../../client/messaging/resp-lines.js';
 import type { Listener, Subscriber } from '../../client/messaging/subscriber.js';
-import { Failure } from '../../protocol/resp-client.js';
-import { CliError } from '../../terminal/report.js';
+import { Failure } from '../../shared/protocol/resp-client.js';
 import { quoted, textOf } from '../display/words.js';
 import type { ClusterClient } from './cluster-client.js';
 import { loginIn } from './passwords.js';

@@ -14,10 +14,10 @@
  * the reply wait in a queue.
  */
 import type { ReadStream, WriteStream } from 'node:tty';
+import { noteCluster, withInvocation } from '../../apps/terminal/call.js';
+import { printable, visible } from '../../apps/terminal/report.js';
 import { blockMsOf } from '../../client/command-kind.js';
 import { isErrorReply } from '../../client/error-reply.js';
-import { noteCluster, withInvocation } from '../../terminal/call.js';
-import { printable, visible } from '../../terminal/report.js';
 import { minViewWidth, type View, wrap } from '../display/layout.js';
 import { type Style, terminalPaint } from '../display/style.js';
 import { quoted, quoteIfAmbiguous } from '../display/words.js';

@@ -3,8 +3,9 @@
  * beyond recognition. The CLI holds a COMMIT back until all earlier lines have replies, and sends ROLLBACK instead if
  * one of them was an error.
  */
+
+import { printable } from '../../apps/terminal/report.js';
 import { type CommandKind, kindOf } from '../../client/command-kind.js';
-import { printable } from '../../terminal/report.js';
 import { execAborted } from './multi.js';
 import { mayHoldPassword } from './passwords.js';
 import { nearestName } from './spelling.js';

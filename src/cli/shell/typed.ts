@@ -15,7 +15,7 @@
  * read only once, however many lines a command has.
  */
 import { decodeString } from '../../client/strings.js';
-import { lineCommands } from '../../protocol/line-commands.js';
+import { lineCommands } from '../../shared/protocol/line-commands.js';
 
 /** A quote or bracket that opens a word which may contain blanks or span lines. */
 type Opener = '"' | "'" | '{' | '[';

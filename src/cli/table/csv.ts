@@ -1,11 +1,11 @@
 /** Reads CSV as databases and spreadsheets write it. The header shows the separator, and where the records begin. */
 import { CsvError, type InfoField, type Options, Parser } from 'csv-parse';
+import { CliError, printNotice } from '../../apps/terminal/report.js';
+import { BadObject } from '../../apps/transfer/json/objects.js';
+import { nameOf } from '../../apps/transfer/streams.js';
 import type { Fields } from '../../client/tables/layout.js';
 import { shellWord } from '../../client/tables/problems.js';
 import { setChild } from '../../client/tables/schema/differences.js';
-import { CliError, printNotice } from '../../terminal/report.js';
-import { BadObject } from '../../transfer/json/objects.js';
-import { nameOf } from '../../transfer/streams.js';
 import { type Column, columnIn, nullWords, valueIn } from './columns.js';
 import type { TableFlags } from './flags.js';
 import type { Notices } from './notices.js';

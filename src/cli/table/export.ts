@@ -1,4 +1,8 @@
 /** Runs `distributed table export`. It spools one snapshot first, so a slow reader costs the node nothing. */
+
+import { CliError, printable } from '../../apps/terminal/report.js';
+import { Backlog } from '../../apps/transfer/scratch.js';
+import { pluralize, withProgress } from '../../apps/transfer/streams.js';
 import type { Engine } from '../../client/core/engine.js';
 import { prefixRange } from '../../client/db/keys.js';
 import { type Transaction, targetOf } from '../../client/db/transaction.js';
@@ -9,9 +13,6 @@ import { type Fields, objectIn, recordKey } from '../../client/tables/layout.js'
 import { definitionOf, storedIndexes } from '../../client/tables/open.js';
 import { damaged } from '../../client/tables/problems.js';
 import { transact } from '../../client/transactions/transact.js';
-import { CliError, printable } from '../../terminal/report.js';
-import { Backlog } from '../../transfer/scratch.js';
-import { pluralize, withProgress } from '../../transfer/streams.js';
 import { print } from '../verbs/output.js';
 import { type Column, cellOf, columnsOf, contentOf, hasInnerFormula, headingOf } from './columns.js';
 import type { TableFlags } from './flags.js';

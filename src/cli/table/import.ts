@@ -1,7 +1,13 @@
 /** Runs `distributed table import` and `put`. */
 
 import { pathToFileURL } from 'node:url';
-import { decodeText } from '../../base/text.js';
+import { readInput } from '../../apps/terminal/input.js';
+import { CliError, printable, printNotice } from '../../apps/terminal/report.js';
+import { describeLoad, describeRefusal } from '../../apps/transfer/import-tables.js';
+import { jsonMistakeIn } from '../../apps/transfer/json/mistakes.js';
+import { BadObject } from '../../apps/transfer/json/objects.js';
+import { newScratch } from '../../apps/transfer/scratch.js';
+import { interruptible, pluralize, withProgress } from '../../apps/transfer/streams.js';
 import type { Engine } from '../../client/core/engine.js';
 import { textCodec } from '../../client/db/codecs.js';
 import { Keys } from '../../client/db/keys.js';
@@ -14,13 +20,7 @@ import { existsReason } from '../../client/tables/load-plan.js';
 import { definitionOf, type OpenDefinition, storedCatalog, storedIndexes } from '../../client/tables/open.js';
 import { describeIndex, notBuilt, shellWord } from '../../client/tables/problems.js';
 import { checkAgainstStored, replacementFrom } from '../../client/tables/schema/put.js';
-import { readInput } from '../../terminal/input.js';
-import { CliError, printable, printNotice } from '../../terminal/report.js';
-import { describeLoad, describeRefusal } from '../../transfer/import-tables.js';
-import { jsonMistakeIn } from '../../transfer/json/mistakes.js';
-import { BadObject } from '../../transfer/json/objects.js';
-import { newScratch } from '../../transfer/scratch.js';
-import { interruptible, pluralize, withProgress } from '../../transfer/streams.js';
+import { decodeText } from '../../shared/base/text.js';
 import { print } from '../verbs/output.js';
 import { type Column, columnIn, columnsOf, declaredColumns, typedHeadingOf } from './columns.js';
 import { maxRowBytes } from './csv.js';

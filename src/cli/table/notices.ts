@@ -1,6 +1,6 @@
 /** Warnings that can apply to many rows of an import. Each is printed once, with its count and first example. */
-import { printable, printNotice } from '../../terminal/report.js';
-import { pluralize } from '../../transfer/streams.js';
+import { printable, printNotice } from '../../apps/terminal/report.js';
+import { pluralize } from '../../apps/transfer/streams.js';
 
 /** Each row of JSON can have other fields. */
 const maxKinds = 1_000;

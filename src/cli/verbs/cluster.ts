@@ -1,4 +1,6 @@
 /** Creates the library client for the scripting commands, with the command line's addresses, TLS and login. */
+
+import { CliError, logInFirst, noNodeMessage, printNotice } from '../../apps/terminal/report.js';
 import { type Address, formatAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
 import { Engine } from '../../client/core/engine.js';
@@ -6,7 +8,6 @@ import { DistributedError, hasCode, replyOf } from '../../client/core/errors.js'
 import { realPlatform } from '../../client/core/real-platform.js';
 import { loginFor } from '../../client/login.js';
 import { tlsFor } from '../../client/tls.js';
-import { CliError, logInFirst, noNodeMessage, printNotice } from '../../terminal/report.js';
 import type { VerbFlags } from './flags.js';
 
 /** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */

@@ -1,7 +1,7 @@
 /** The command lines of the commands for shell scripts, such as `get`, `watch` and `lock`. */
 
 import { type Command, InvalidArgumentError } from 'commander';
-import { exitOnErrorWith } from '../../terminal/report.js';
+import { exitOnErrorWith } from '../../apps/terminal/report.js';
 import { addAt, dbFlag, type Role } from '../at.js';
 import { when, whenForm } from '../data/moment.js';
 import { hasUnit, msByUnit } from '../duration.js';

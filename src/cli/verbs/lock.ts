@@ -17,14 +17,14 @@
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { CliError, printCause, printNotice } from '../../apps/terminal/report.js';
+import { stopSignals } from '../../apps/terminal/signals.js';
 import { maxLabelLength } from '../../client/coordination/keys.js';
 import { type Lock, Queue } from '../../client/coordination/lock.js';
 import { maxTimerMs } from '../../client/coordination/wait.js';
 import type { Core } from '../../client/core/core.js';
 import { hasCode } from '../../client/core/errors.js';
 import { Db } from '../../client/db/db.js';
-import { CliError, printCause, printNotice } from '../../terminal/report.js';
-import { stopSignals } from '../../terminal/signals.js';
 import { quoted } from '../display/words.js';
 import { unblockTerminal } from '../outputs.js';
 import { withCluster } from './cluster.js';

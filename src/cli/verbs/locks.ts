@@ -1,13 +1,14 @@
 /** `locks`: lists holders and waiters, and forces a release. */
-import { prefixEnd } from '../../base/prefix.js';
+
+import { CliError, printNotice, table } from '../../apps/terminal/report.js';
 import { stampOf, suffixOf } from '../../client/coordination/keys.js';
 import type { Listing } from '../../client/coordination/lock.js';
 import type { Core } from '../../client/core/core.js';
 import { rangePageOf } from '../../client/core/reply-decoders.js';
 import type { Word } from '../../client/line-codec.js';
 import { rangePages } from '../../client/range.js';
-import { lockNameOf, queuePrefix } from '../../protocol/lock-keys.js';
-import { CliError, printNotice, table } from '../../terminal/report.js';
+import { prefixEnd } from '../../shared/base/prefix.js';
+import { lockNameOf, queuePrefix } from '../../shared/protocol/lock-keys.js';
 import { quoted, quoteIfAmbiguous, textOf } from '../display/words.js';
 import { withCluster } from './cluster.js';
 import type { LocksFlags } from './flags.js';

@@ -1,6 +1,6 @@
 /** Standard output of the commands for scripts. */
 import { isUtf8 } from 'node:buffer';
-import { printNotice } from '../../terminal/report.js';
+import { printNotice } from '../../apps/terminal/report.js';
 import { type Paint, terminalPaint, uncoloured } from '../display/style.js';
 import { quoted } from '../display/words.js';
 

@@ -1,11 +1,11 @@
 /** `watch`: the watch of the client library, which misses and repeats no change when it moves to another node. */
 
-import { prefixEnd } from '../../base/prefix.js';
+import { printNotice } from '../../apps/terminal/report.js';
 import type { WatchEvent } from '../../client/coordination/watch.js';
 import type { Engine } from '../../client/core/engine.js';
 import { keyPageOf } from '../../client/core/reply-decoders.js';
 import { Db } from '../../client/db/db.js';
-import { printNotice } from '../../terminal/report.js';
+import { prefixEnd } from '../../shared/base/prefix.js';
 import type { Style } from '../display/style.js';
 import { quoted, quoteIfAmbiguous, textOf } from '../display/words.js';
 import { unblockTerminal } from '../outputs.js';

@@ -1,5 +1,5 @@
 /** Opens virtual connections on shared sockets (shared-wire.ts). A node that refuses gets ordinary ones. */
-import { MULTIPLEX_LINE } from '../../protocol/connections/multiplex.js';
+import { MULTIPLEX_LINE } from '../../shared/protocol/connections/multiplex.js';
 import { type Address, formatAddress } from '../address.js';
 import { ConnectionError } from '../connection.js';
 import type { Platform, Wire } from './platform.js';

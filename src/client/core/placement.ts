@@ -1,8 +1,8 @@
 /**
  * Moves a client from a working node to a better one. There are two reasons to look for one:
  *
- * - Its node says that it is slower than the other members (src/protocol/connections/notices.ts). Any faster member
- *   will do.
+ * - Its node says that it is slower than the other members (src/shared/protocol/connections/notices.ts). Any faster
+ *   member will do.
  * - Its node is distant, and is not its *home node*, the first of its addresses. It returns if the home node has caught
  *   up, answers a greeting in half the time, and is not much slower at writing.
  *

@@ -1,5 +1,5 @@
 /** The client's clock, timers and network, provided by Node.js (real-platform.ts) or by the simulator. */
-import type { TestServerChange } from '../../protocol/test-channel.js';
+import type { TestServerChange } from '../../shared/protocol/test-channel.js';
 import type { Address } from '../address.js';
 
 export interface Timer {

@@ -2,8 +2,8 @@
 import { channel } from 'node:diagnostics_channel';
 import { hostname } from 'node:os';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
-import { leaseClock } from '../../base/lease-clock.js';
-import { TEST_SERVER_CHANGE, type TestServerChange } from '../../protocol/test-channel.js';
+import { leaseClock } from '../../shared/base/lease-clock.js';
+import { TEST_SERVER_CHANGE, type TestServerChange } from '../../shared/protocol/test-channel.js';
 import { longestTimerMs } from '../connection.js';
 import type { Platform } from './platform.js';
 

@@ -1,9 +1,9 @@
 /**
- * The client's end of a shared socket (src/protocol/connections/multiplex.ts). What its connections send in one
+ * The client's end of a shared socket (src/shared/protocol/connections/multiplex.ts). What its connections send in one
  * iteration of the event loop leaves in one write.
  */
-import { Fifo } from '../../base/fifo.js';
-import { FrameKind, maxVirtualConnections, windowBytes } from '../../protocol/connections/multiplex.js';
+import { Fifo } from '../../shared/base/fifo.js';
+import { FrameKind, maxVirtualConnections, windowBytes } from '../../shared/protocol/connections/multiplex.js';
 import type { Address } from '../address.js';
 import { maxReplyBytes } from '../connection.js';
 import type { Platform, Wire } from './platform.js';

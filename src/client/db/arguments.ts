@@ -3,7 +3,7 @@
  * the call. A misspelt option could overwrite what another client holds, or keep a key for good that should expire.
  */
 import { isMap, isUint8Array } from 'node:util/types';
-import { databaseForm, isDatabase } from '../../protocol/databases.js';
+import { databaseForm, isDatabase } from '../../shared/protocol/databases.js';
 import type { CallOptions, Fence } from '../core/core.js';
 import { checkWellFormed } from '../line-codec.js';
 

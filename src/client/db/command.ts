@@ -3,9 +3,9 @@
  * commands decides how a command is sent again after a failure. `tx.command`: any command that a transaction takes.
  */
 import { isUint8Array } from 'node:util/types';
-import { type Command, CommandClass } from '../../protocol/commands.js';
-import { lineCommands } from '../../protocol/line-commands.js';
-import { redisRows } from '../../protocol/redis-commands.js';
+import { type Command, CommandClass } from '../../shared/protocol/commands.js';
+import { lineCommands } from '../../shared/protocol/line-commands.js';
+import { redisRows } from '../../shared/protocol/redis-commands.js';
 import type { CallOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import type { Answer } from '../core/reply.js';

@@ -1,7 +1,7 @@
 /** `connect` creates a client over sockets. It ignores the process-wide TLS and login settings. */
 import { readFileSync } from 'node:fs';
-import { emptySettingsWarning, loginVariables, tlsVariables } from '../../base/empty-settings.js';
-import { trimPassword, trimToken } from '../../base/secret-text.js';
+import { emptySettingsWarning, loginVariables, tlsVariables } from '../../shared/base/empty-settings.js';
+import { trimPassword, trimToken } from '../../shared/base/secret-text.js';
 import { type Address, AddressError, defaultAddress, toAddress } from '../address.js';
 import { Connection } from '../connection.js';
 import { DistributedError } from '../core/errors.js';

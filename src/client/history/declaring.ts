@@ -1,5 +1,5 @@
-/** Changes the declarations of histories, through the cluster exchange (src/protocol/cluster.ts). */
-import { encodeRequest, type HistoryRequest, parseReply } from '../../protocol/cluster.js';
+/** Changes the declarations of histories, through the cluster exchange (src/shared/protocol/cluster.ts). */
+import { encodeRequest, type HistoryRequest, parseReply } from '../../shared/protocol/cluster.js';
 import type { Address } from '../address.js';
 import { unreachable, Wait } from '../coordination/wait.js';
 import { onAbort } from '../core/abort.js';

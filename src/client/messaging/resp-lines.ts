@@ -1,5 +1,5 @@
 /** RESP over a wire, which takes bytes, and splits its input at each newline, also inside a string. */
-import { Failure, ReplyDecoder, type RespValue, respRequest } from '../../protocol/resp-client.js';
+import { Failure, ReplyDecoder, type RespValue, respRequest } from '../../shared/protocol/resp-client.js';
 import type { Word } from '../line-codec.js';
 
 /** A decoded RESP2 value. Status replies are Buffers, like bulk strings. */

@@ -1,6 +1,6 @@
 /** `subscribe`: the messages of some channels, as an iterator with a bounded buffer. */
 
-import { Fifo } from '../../base/fifo.js';
+import { Fifo } from '../../shared/base/fifo.js';
 import { maxTimerMs, unreachable, Wait } from '../coordination/wait.js';
 import { onAbort } from '../core/abort.js';
 import type { CallOptions, Core } from '../core/core.js';

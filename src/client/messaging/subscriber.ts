@@ -9,8 +9,8 @@
  * for a link are lost with the node that has published them.
  */
 
-import { Fifo } from '../../base/fifo.js';
-import { Failure } from '../../protocol/resp-client.js';
+import { Fifo } from '../../shared/base/fifo.js';
+import { Failure } from '../../shared/protocol/resp-client.js';
 import { type Address, formatAddress } from '../address.js';
 import type { Channel, Core } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';

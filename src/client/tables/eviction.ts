@@ -1,5 +1,5 @@
 /** Keeps a table out of a cache, where eviction would delete its records and entries one by one. */
-import { storedKey } from '../../protocol/databases.js';
+import { storedKey } from '../../shared/protocol/databases.js';
 import type { Core } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
 import { perClient } from '../core/per-client.js';

@@ -2,10 +2,10 @@
  * Records the writes that one run of a transaction's function makes outside the transaction, through `db` or a nested
  * transaction, and tells whether they have caused its conflict. A rerun would repeat such a write, and conflict.
  */
-import { toLatin1 } from '../../base/latin1.js';
-import { atomicClauses } from '../../protocol/commands.js';
-import { redisRows } from '../../protocol/redis-commands.js';
-import { keysIn } from '../../protocol/redis-keys.js';
+import { toLatin1 } from '../../shared/base/latin1.js';
+import { atomicClauses } from '../../shared/protocol/commands.js';
+import { redisRows } from '../../shared/protocol/redis-commands.js';
+import { keysIn } from '../../shared/protocol/redis-keys.js';
 import type { DistributedError } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../line-codec.js';

@@ -4,7 +4,7 @@
  * Invariant: when a call's promise settles, the callbacks of all earlier calls have run. A function relies on that when
  * it starts several calls, and awaits only the last. Only a call's own deadline or signal may end it out of order.
  */
-import { Fifo } from '../../base/fifo.js';
+import { Fifo } from '../../shared/base/fifo.js';
 import type { Observation } from '../core/observed-promise.js';
 import type { Answer } from '../core/reply.js';
 

@@ -1,14 +1,14 @@
 /**
  * The options of a node, one row each. Everything else derives from the rows: the flags with their environment
- * variables and help (src/cli/flag.ts), the checks of `startNode` (src/embed/options.ts), the types `NodeOptions` and
- * `EmbeddedOptions`, the defaults, and the tables in the docs (test/replica/option-table.test.ts).
+ * variables and help (src/cli/flag.ts), the checks of `startNode` (src/node/embed/options.ts), the types `NodeOptions`
+ * and `EmbeddedOptions`, the defaults, and the tables in the docs (test/core/replica/option-table.test.ts).
  *
  * To add an option, add a row and read `options.<key>` in the node. The key of a row is the option's name in
  * `startNode`, and the row's doc comment is what an editor shows for that name. `--help` keeps the rows' order.
  */
-import type { LogEvent } from '../env/log-event.js';
-import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
-import { MIN_WRITE_VERSION, NEWEST_VERSION } from '../protocol/data-versions.js';
+import type { LogEvent } from '../../shared/env/log-event.js';
+import { MAX_LIMIT_BYTES } from '../../shared/protocol/cluster.js';
+import { MIN_WRITE_VERSION, NEWEST_VERSION } from '../../shared/protocol/data-versions.js';
 
 /** In order of severity. */
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const;

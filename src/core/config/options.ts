@@ -1,7 +1,7 @@
 /** The options of a node (declared in option-table.ts), and the errors that it reports to its user. */
-import { recognizeAcrossCopies } from '../base/error-brand.js';
-import type { LogEvent } from '../env/log-event.js';
-import { isLoopback, parseAddress } from '../protocol/address.js';
+import { recognizeAcrossCopies } from '../../shared/base/error-brand.js';
+import type { LogEvent } from '../../shared/env/log-event.js';
+import { isLoopback, parseAddress } from '../../shared/protocol/address.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import type { NodeObserver } from './observer.js';
 import { defaultNodeOptions, type LogLevel, type nodeOptionTable, type OptionValues } from './option-table.js';

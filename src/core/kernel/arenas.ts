@@ -5,7 +5,7 @@
  * are growable and empty, which reserves addresses but commits no memory: a process with committed gigabytes could not
  * fork, or not start at all under strict overcommit.
  */
-import { hasAddressLimit } from '../env/descriptors.js';
+import { hasAddressLimit } from '../../shared/env/descriptors.js';
 
 export const ARENA_BYTES = 2 ** 30;
 export const SEGMENT_BYTES = 2 ** 23;

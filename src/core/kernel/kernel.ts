@@ -24,9 +24,9 @@
  */
 
 import { readFileSync } from 'node:fs';
-import { ProcessorError } from '../env/env.js';
-import { packageFile } from '../env/package-files.js';
-import { RELEASE } from '../protocol/release.js';
+import { ProcessorError } from '../../shared/env/env.js';
+import { packageFile } from '../../shared/env/package-files.js';
+import { RELEASE } from '../../shared/protocol/release.js';
 import { ARENA_BYTES, type Arena, type ArenaOptions, arenaImports, newArenas, SEGMENT_BYTES } from './arenas.js';
 import type { KernelExports } from './exports.js';
 import { KernelError } from './failures.js';

@@ -14,7 +14,7 @@
  *
  * Each member is `u32 id, u32 length of the address, 16 B directory identity`, then the address in UTF-8.
  */
-import { equalBytes, getU32, putU32 } from '../base/bytes.js';
+import { equalBytes, getU32, putU32 } from '../../shared/base/bytes.js';
 import { corrupt, type DataDir, join, readWhole, writeAtomically } from './files.js';
 import { IDENTITY_BYTES } from './meta.js';
 import type { BootstrapRecord, Crc32c } from './types.js';

@@ -1,6 +1,6 @@
 /** The open log. log.ts explains the concept and the invariants. */
-import { assert, InvariantError } from '../base/assert.js';
-import { DiskError } from '../env/env.js';
+import { assert, InvariantError } from '../../shared/base/assert.js';
+import { DiskError } from '../../shared/env/env.js';
 import type { Entry, LogReader } from '../raft/types.js';
 import { writeBootstrap } from './bootstrap-record.js';
 import { asLogError, join } from './files.js';

@@ -1,5 +1,5 @@
 /** Helpers for all files of the data directory: names, errors, and small files that are replaced atomically. */
-import { type Disk, DiskError, type DiskFile } from '../env/env.js';
+import { type Disk, DiskError, type DiskFile } from '../../shared/env/env.js';
 import { type Crc32c, LogError } from './types.js';
 
 /** A data directory's path and identity, plus the disk and checksum function used to access its files. */

@@ -19,7 +19,7 @@
  * snapshot's last entry. recovery.ts explains what a crash may leave behind, and how recovery tells that from
  * corruption. `DiskLog` (disk-log.ts) is the open log; this file opens it.
  *
- * The *host* is the code that uses the log: src/server.
+ * The *host* is the code that uses the log: src/node/server.
  *
  * ## Invariants
  *
@@ -51,8 +51,8 @@
  *   client data.
  */
 
-import { MIB } from '../base/sizes.js';
-import type { Disk } from '../env/env.js';
+import { MIB } from '../../shared/base/sizes.js';
+import type { Disk } from '../../shared/env/env.js';
 import type { Entry } from '../raft/types.js';
 import { readBootstrap } from './bootstrap-record.js';
 import { DiskLog, type OpenSettings, type RecoveredState, type Settings } from './disk-log.js';

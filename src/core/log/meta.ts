@@ -13,8 +13,8 @@
  * Magic, CRC and format have the same place in every format, so that a program can name a format that it does not know.
  */
 
-import { getU32, putU32 } from '../base/bytes.js';
-import type { Disk } from '../env/env.js';
+import { getU32, putU32 } from '../../shared/base/bytes.js';
+import type { Disk } from '../../shared/env/env.js';
 import { corrupt, join, readWhole, writeAtomically } from './files.js';
 import { type Crc32c, type DataDirIdentity, LogError, type LogOptions } from './types.js';
 

@@ -23,7 +23,7 @@
  * The code that encodes a payload reserves 64 bytes in front of it and computes the payload's CRC. The leader fills in
  * these 64 bytes once, and the record never changes after that.
  */
-import { getU32, getU64, putU32, putU64 } from '../base/bytes.js';
+import { getU32, getU64, putU32, putU64 } from '../../shared/base/bytes.js';
 import type { Crc32c } from './types.js';
 
 /** Bytes of the header, which are reserved in front of every payload. */

@@ -1,7 +1,7 @@
 /** The interface between a node and its log on disk. log.ts explains the files and the invariants. */
 
-import type { Clock, Disk, Random, Timers } from '../env/env.js';
-import type { LogEvent } from '../env/log-event.js';
+import type { Clock, Disk, Random, Timers } from '../../shared/env/env.js';
+import type { LogEvent } from '../../shared/env/log-event.js';
 
 /**
  * Computes a CRC32C (Castagnoli, reflected, initial and final inversion; crc32c("123456789") = 0xE3069283). `seed` is

@@ -30,8 +30,8 @@
  * message that depends on them can leave early.
  */
 
-import { equalBytes, getU32, getU64, putU32, putU64 } from '../base/bytes.js';
-import { type Disk, DiskError, type DiskFile, type Random } from '../env/env.js';
+import { equalBytes, getU32, getU64, putU32, putU64 } from '../../shared/base/bytes.js';
+import { type Disk, DiskError, type DiskFile, type Random } from '../../shared/env/env.js';
 import { corrupt, type DataDir, join, readWhole, writeAtomically } from './files.js';
 import { IDENTITY_BYTES } from './meta.js';
 import { SECTOR } from './segments/sector.js';

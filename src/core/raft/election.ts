@@ -2,7 +2,7 @@
  * Terms, votes and roles: which leader a node follows, for which candidate it votes, and when it stands for election
  * itself (§5.1, §5.2, dissertation §9.6).
  */
-import { assert } from '../base/assert.js';
+import { assert } from '../../shared/base/assert.js';
 import { failInvariant } from './invariant.js';
 import type { LogView } from './log-view.js';
 import type { Memberships } from './membership.js';

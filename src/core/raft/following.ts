@@ -6,7 +6,7 @@
  * proves nothing: after the part that matches, it may hold entries of an earlier leader that the current leader does
  * not have.
  */
-import { assert } from '../base/assert.js';
+import { assert } from '../../shared/base/assert.js';
 import { ContradictedEntriesError, failInvariant } from './invariant.js';
 import type { LogView } from './log-view.js';
 import type { AppendRequest } from './types.js';

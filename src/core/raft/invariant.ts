@@ -1,4 +1,4 @@
-import { InvariantError } from '../base/assert.js';
+import { InvariantError } from '../../shared/base/assert.js';
 
 /**
  * Thrown when a Raft invariant is violated, because of a bug, a disk that lost confirmed writes, or two members with

@@ -6,7 +6,7 @@
  * with entries per loop iteration, as many as fit, and an extra heartbeat only if the append does not already carry the
  * commit index.
  */
-import { assert } from '../base/assert.js';
+import { assert } from '../../shared/base/assert.js';
 import { CatchUp } from './catch-up.js';
 import type { LogView } from './log-view.js';
 import type { Memberships } from './membership.js';

@@ -17,7 +17,7 @@
  * began. Otherwise the sequence (5, term 2), (5, term 3), (5, term 2) could go wrong: a late completion of the first
  * write would mark the third entry as durable, although a crash would leave the second entry on disk.
  */
-import { assert } from '../base/assert.js';
+import { assert } from '../../shared/base/assert.js';
 import { ContradictedEntriesError, failInvariant } from './invariant.js';
 import type { Memberships } from './membership.js';
 import type { Entry, LogReader } from './types.js';

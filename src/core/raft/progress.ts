@@ -12,7 +12,7 @@
  * Invariants: match < next. Match never falls within a term, because it counts what the follower has on disk. While
  * replicating, the entries in flight lie between match and next.
  */
-import { assert } from '../base/assert.js';
+import { assert } from '../../shared/base/assert.js';
 import type { CatchUp } from './catch-up.js';
 import type { LogView } from './log-view.js';
 import type { NodeId, PeerStatus } from './types.js';

@@ -37,7 +37,7 @@
  * Caveat: a node that lost its disk must not return under the same id, because it has forgotten its votes and
  * acknowledgements.
  */
-import { assert } from '../base/assert.js';
+import { assert } from '../../shared/base/assert.js';
 import { Abstention } from './abstention.js';
 import { Election } from './election.js';
 import { checkEntries, Following } from './following.js';

@@ -23,7 +23,7 @@
  *
  * `PendingReads` is the follower's side: its requests to the leader.
  */
-import { assert } from '../base/assert.js';
+import { assert } from '../../shared/base/assert.js';
 import type { Quorum } from './quorum.js';
 import type { Lease, NodeId } from './types.js';
 

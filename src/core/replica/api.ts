@@ -3,8 +3,8 @@
  * Only the code that composes, starts, stops or reports on a node sees the whole `Replica`.
  */
 
+import type { Env } from '../../shared/env/env.js';
 import type { NodeOptions } from '../config/options.js';
-import type { Env } from '../env/env.js';
 import type { Log } from '../log/log.js';
 import type { Raft } from '../raft/raft.js';
 import type { Store } from '../store/store.js';

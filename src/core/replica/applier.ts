@@ -5,12 +5,12 @@
  * between. It may have no memory for the next entry. If a snapshot in progress keeps old versions, the node waits for
  * the end of that snapshot; otherwise it cannot go on, and stops.
  *
- * Invariant: the store gets no entry of a chain (src/store/rounds.ts) before the outcome of the chain is committed. A
- * whole chain counts as one entry: the node is busy until its end, so no snapshot begins inside it.
+ * Invariant: the store gets no entry of a chain (src/core/store/rounds.ts) before the outcome of the chain is
+ * committed. A whole chain counts as one entry: the node is busy until its end, so no snapshot begins inside it.
  */
 
-import { assert, InvariantError } from '../base/assert.js';
-import type { Timer } from '../env/env.js';
+import { assert, InvariantError } from '../../shared/base/assert.js';
+import type { Timer } from '../../shared/env/env.js';
 import type { Entry } from '../raft/types.js';
 import { chainStatus, isConfig, piecesAfter, recordToApply } from '../store/rounds.js';
 import type { Application } from './application.js';

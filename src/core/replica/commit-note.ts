@@ -5,7 +5,7 @@
  *
  * It is written once a second and at a stop, so it may lag. It counts only if the log has that very entry.
  */
-import { toHex } from '../base/bytes.js';
+import { toHex } from '../../shared/base/bytes.js';
 import type { ReplicaCore } from './host.js';
 import { SectorNote } from './sector-note.js';
 

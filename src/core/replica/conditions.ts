@@ -1,5 +1,5 @@
 /** Waits for conditions that only the node's loop makes true, so they are checked once an iteration, not polled. */
-import type { Timers } from '../env/env.js';
+import type { Timers } from '../../shared/env/env.js';
 
 export class Conditions {
   readonly #timers: Timers;

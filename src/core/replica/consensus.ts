@@ -8,9 +8,9 @@
  * payload's CRC. So no byte of a payload is read twice.
  */
 
-import { assert } from '../base/assert.js';
-import { HEADER_BYTES } from '../base/format.js';
-import { leaseClock } from '../base/lease-clock.js';
+import { assert } from '../../shared/base/assert.js';
+import { HEADER_BYTES } from '../../shared/base/format.js';
+import { leaseClock } from '../../shared/base/lease-clock.js';
 import { writeRecordHeader } from '../log/record.js';
 import { Raft } from '../raft/raft.js';
 import type { Membership, MembershipRefusal, NodeId, Proposal, Ready, TransferRefusal } from '../raft/types.js';

@@ -6,6 +6,8 @@
  * needs flags that lead to a cluster.
  */
 
+import { type Env, ProcessorError } from '../../shared/env/env.js';
+import { formatAddress, isAddress, isLoopback, parseAddress } from '../../shared/protocol/address.js';
 import {
   DirectoryInUseError,
   flagsToMatchAddress,
@@ -17,10 +19,8 @@ import {
   shutdownGraceMs,
   WrongPortError,
 } from '../config/options.js';
-import { type Env, ProcessorError } from '../env/env.js';
 import { type Log, openLog } from '../log/log.js';
 import { type BootstrapRecord, type Crc32c, LogError, type LogOptions } from '../log/types.js';
-import { formatAddress, isAddress, isLoopback, parseAddress } from '../protocol/address.js';
 import { EntryType } from '../store/store.js';
 import { logCacheBytes } from './health/memory.js';
 import { formatPeers, samePeers } from './membership/bootstrap.js';

@@ -1,7 +1,7 @@
 /** Keeps a node from starting without its data because the path of its data directory is slightly wrong. */
-import { shellSyntaxIn, shellSyntaxInPath } from '../base/shell-syntax.js';
+import { shellSyntaxIn, shellSyntaxInPath } from '../../shared/base/shell-syntax.js';
+import type { Disk } from '../../shared/env/env.js';
 import type { NodeOptions } from '../config/options.js';
-import type { Disk } from '../env/env.js';
 import { join } from '../log/files.js';
 import { META_FILE, readMeta } from '../log/meta.js';
 import { ABANDONED_FILE } from '../log/recovery/abandon.js';

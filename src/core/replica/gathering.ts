@@ -11,7 +11,7 @@
  * Invariant: gathering only delays, by at most `stalledMs` (noticed at the next tick) and `maxWaitMs`.
  */
 
-import type { Timer, Timers } from '../env/env.js';
+import type { Timer, Timers } from '../../shared/env/env.js';
 
 /** Gathering is worthwhile only if at least this many requests are in flight or waiting. */
 const minRequests = 8;

@@ -12,16 +12,17 @@
  * That would only add latency with few commands, or with slow cycles. In those cases, writes wait only to batch
  * request-response clients into one cycle (gathering.ts). Writes that fill a cycle never wait.
  *
- * The executor's batches go the same way, until the leader makes a round of them (src/executor/round-scheduler.ts). A
- * round takes no batch that follows a plain entry of its origin, so batches and entries that were sealed alternately
- * would need a round for each pair. The leader therefore seals both only when the round can begin.
+ * The executor's batches go the same way, until the leader makes a round of them
+ * (src/execution/executor/round-scheduler.ts). A round takes no batch that follows a plain entry of its origin, so
+ * batches and entries that were sealed alternately would need a round for each pair. The leader therefore seals both
+ * only when the round can begin.
  *
  * Invariants: forwarded entries keep their order, and are appended only in the term for which they were sent. Their
  * origins send them again in the next one (outbox.ts).
  */
 
-import { getU32 } from '../base/bytes.js';
-import { HEADER_BYTES } from '../base/format.js';
+import { getU32 } from '../../shared/base/bytes.js';
+import { HEADER_BYTES } from '../../shared/base/format.js';
 import type { Raft } from '../raft/raft.js';
 import type { Forward } from '../transport/types.js';
 import type { Application } from './application.js';

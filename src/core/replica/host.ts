@@ -3,8 +3,8 @@
  * parts that it calls. Where two parts call each other, the lower one spells out the members instead of importing them.
  */
 
+import type { Env } from '../../shared/env/env.js';
 import type { NodeOptions } from '../config/options.js';
-import type { Env } from '../env/env.js';
 import type { Log } from '../log/log.js';
 import type { Raft } from '../raft/raft.js';
 import type { Store } from '../store/store.js';

@@ -6,9 +6,9 @@
  * closes all links when it has that record (`reopenAsMember`), and accepts none in the short time until then.
  */
 
-import type { Wait } from '../base/waits.js';
+import type { Wait } from '../../shared/base/waits.js';
+import type { Encryption, Socket } from '../../shared/env/env.js';
 import type { PeerAddress } from '../config/options.js';
-import type { Encryption, Socket } from '../env/env.js';
 import type { NodeId, VoteRequest } from '../raft/types.js';
 import type { VersionRange } from '../store/store.js';
 import { type Refusal, refuseForNow } from '../transport/refusal.js';

@@ -26,8 +26,8 @@
  * otherwise all later ones would stay no-ops.
  */
 
-import { assert, InvariantError } from '../base/assert.js';
-import { HEADER_BYTES } from '../base/format.js';
+import { assert, InvariantError } from '../../shared/base/assert.js';
+import { HEADER_BYTES } from '../../shared/base/format.js';
 import type { GiveUpReason, SealedEntry, Store } from '../store/store.js';
 import type { Meters } from './metrics/meters.js';
 

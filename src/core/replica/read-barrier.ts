@@ -18,7 +18,7 @@
  * chain.
  */
 
-import { assert } from '../base/assert.js';
+import { assert } from '../../shared/base/assert.js';
 import type { NodeId } from '../raft/types.js';
 import type { GiveUpReason, Store } from '../store/store.js';
 import type { Application } from './application.js';

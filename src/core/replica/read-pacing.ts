@@ -8,7 +8,7 @@
  * Invariants: reads pause once in a commit, for about `maxPauseMs`. Over time, they pause for at most `maxPausedShare`
  * of it, however slow the commits are.
  */
-import type { Timer } from '../env/env.js';
+import type { Timer } from '../../shared/env/env.js';
 import type { ReplicaCore } from './host.js';
 
 const slicesPerCommit = 2;

@@ -37,10 +37,10 @@
  * once to apply them, so that no socket or disk write reads memory that the store reuses.
  */
 
-import { assert } from '../base/assert.js';
-import { HEADER_BYTES } from '../base/format.js';
+import { assert } from '../../shared/base/assert.js';
+import { HEADER_BYTES } from '../../shared/base/format.js';
+import type { Env, Timer } from '../../shared/env/env.js';
 import { type NodeOptions, notMemberError } from '../config/options.js';
-import type { Env, Timer } from '../env/env.js';
 import type { Log } from '../log/log.js';
 import { readHeader } from '../log/record.js';
 import type { Raft } from '../raft/raft.js';

@@ -3,8 +3,8 @@
  * CRC32C of the rest, then words. It is overwritten in place, so a full disk does not stop it. Nothing waits for a
  * write, and its owner repeats one that has failed.
  */
-import { catchDiskError } from '../env/disk-errors.js';
-import type { Disk, DiskFile } from '../env/env.js';
+import { catchDiskError } from '../../shared/env/disk-errors.js';
+import type { Disk, DiskFile } from '../../shared/env/env.js';
 import { join, readWhole } from '../log/files.js';
 import { SECTOR } from '../log/segments/sector.js';
 import type { Crc32c } from '../log/types.js';

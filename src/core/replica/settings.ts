@@ -4,7 +4,7 @@
  * Invariant: a member that changes one field keeps the others, also those that it does not know.
  */
 
-import type { DatabaseMode } from '../protocol/databases.js';
+import type { DatabaseMode } from '../../shared/protocol/databases.js';
 import { SETTINGS_KEY } from '../store/config.js';
 import type { Store } from '../store/store.js';
 

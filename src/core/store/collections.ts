@@ -1,9 +1,9 @@
 /**
  * The collection definitions that both stores share (docs/internals/formats.md, "Collections"): the type of a record,
- * the names of pages, and the queue of trash. Only src/commands/collections/ writes heads and pages.
+ * the names of pages, and the queue of trash. Only src/execution/commands/collections/ writes heads and pages.
  */
 
-import { PageFormat, ValueType } from '../base/format.js';
+import { PageFormat, ValueType } from '../../shared/base/format.js';
 
 export { ValueType };
 

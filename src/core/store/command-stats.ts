@@ -1,7 +1,7 @@
 /** Maps the kernel's counters (assembly/front/command-stats.ts) to command and error names. */
-import { commands, messageNames, messages } from '../protocol/commands.js';
-import { redisCommands } from '../protocol/redis-commands.js';
-import { FIRST_RESP_MESSAGE, respMessageNames, respMessages, respTexts } from '../protocol/resp.js';
+import { commands, messageNames, messages } from '../../shared/protocol/commands.js';
+import { redisCommands } from '../../shared/protocol/redis-commands.js';
+import { FIRST_RESP_MESSAGE, respMessageNames, respMessages, respTexts } from '../../shared/protocol/resp.js';
 
 /** Offset of RESP commands in the kernel's command numbers. Must match assembly/front/permissions.ts. */
 export const RESP_BASE = 256;

@@ -12,18 +12,19 @@
  * | `limit` | u64: the limit of logical bytes |
  * | `excess` | u64: the logical bytes between the limit and the reserve (reserve.ts); from RESERVE_VERSION on |
  * | `heap` | u64: the limit of resident bytes (resident.ts); from data version 12 on |
- * | `members` | at most 65,536 bytes, which only the node interprets (src/replica/membership/members.ts) |
- * | `version` | u64: the version by which nodes apply the entries after this one (src/replica/membership/versions.ts) |
- * | `users` | at most 65,536 bytes, which only the node interprets (src/replica/users/users.ts) |
- * | `cluster` | at most 65,536 bytes, which only the node interprets (src/replica/settings.ts); from CACHE_VERSION on |
- * | `script` and one more byte | at most 65,536 bytes, which only the node interprets (src/commands/scripts/) |
+ * | `members` | at most 65,536 bytes, which only the node interprets (src/core/replica/membership/members.ts) |
+ * | `version` | u64: the version by which nodes apply the entries after this one
+ * (src/core/replica/membership/versions.ts) | | `users` | at most 65,536 bytes, which only the node interprets
+ * (src/core/replica/users/users.ts) | | `cluster` | at most 65,536 bytes, which only the node interprets
+ * (src/core/replica/settings.ts); from CACHE_VERSION on | | `script` and one more byte | at most 65,536 bytes, which
+ * only the node interprets (src/execution/commands/scripts/) |
  *
  * Both stores decide in their apply code whether an entry is well-formed. Releases older than data version 4 treat
  * an entry with users or scripts as malformed. So a leader sets those records only once that data version is in force,
  * or in the entry that enables it.
  */
 
-import { HEADER_BYTES, pad4 } from '../base/format.js';
+import { HEADER_BYTES, pad4 } from '../../shared/base/format.js';
 import { HISTORY_KEY } from './history.js';
 
 export const LIMIT_KEY = 'limit';

@@ -1,6 +1,6 @@
 /** Truncates commands for SLOWLOG and MONITOR, noting how many arguments and bytes are omitted. */
 
-import { pad4 } from '../base/format.js';
+import { pad4 } from '../../shared/base/format.js';
 import { type Packed, PackedArgs } from './packed-args.js';
 
 export interface ExcerptSize {

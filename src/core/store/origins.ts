@@ -1,6 +1,6 @@
 /** Origin encoding and sequence lookup, shared by both stores (docs/internals/formats.md, "System records"). */
 
-import { ORIGIN_BYTES } from '../base/format.js';
+import { ORIGIN_BYTES } from '../../shared/base/format.js';
 import type { Origin } from './store.js';
 
 const STARTS_AT = 16;

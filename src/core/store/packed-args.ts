@@ -5,8 +5,8 @@
  * in slices or on another thread.
  */
 
-import { pad4 } from '../base/format.js';
-import { allocateMapped, isLarge, largeBuffer } from '../base/large-buffer.js';
+import { pad4 } from '../../shared/base/format.js';
+import { allocateMapped, isLarge, largeBuffer } from '../../shared/base/large-buffer.js';
 
 /**
  * Requests with more than this many arguments stay packed. Just above 2^17, because a script with that many arguments

@@ -6,9 +6,9 @@
  * arbitrary data after that. So a thread's result is valid only if `release` afterwards returns true.
  */
 
-import type { Latin1Buffer } from '../base/latin1.js';
+import type { Latin1Buffer } from '../../shared/base/latin1.js';
+import { MAX_STORED_KEY_BYTES } from '../../shared/protocol/databases.js';
 import { attachKernel, type KernelExports, type SharedKernel } from '../kernel/kernel.js';
-import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
 import type { ValueType } from './collections.js';
 
 /** Describes a pinned revision, in a form that can be posted to a worker thread. */

@@ -5,7 +5,7 @@
  *
  * Invariant: no write adds more resident bytes than the logical size of the records that it stores.
  */
-import { pad4 } from '../base/format.js';
+import { pad4 } from '../../shared/base/format.js';
 import { ceilingOf, Quarters } from './reserve.js';
 import { logicalSize, type StoreStats } from './store.js';
 

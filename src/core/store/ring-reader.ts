@@ -1,6 +1,6 @@
 /** The host's reader of the ring of changes (assembly/table/ring.ts). */
 
-import { latin1View } from '../base/latin1.js';
+import { latin1View } from '../../shared/base/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
 
 /** The change types that the host distinguishes. Any other type is a write. */

@@ -10,13 +10,13 @@
  * Invariant: `finish` returns only rounds that every store can stage and finds well-formed.
  */
 
-import { bufferOf } from '../base/bytes.js';
-import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES, pad4 } from '../base/format.js';
-import { largeBuffer } from '../base/large-buffer.js';
-import { type Latin1Buffer, writeText } from '../base/latin1.js';
-import { type Difference, differenceOf } from '../base/rope.js';
+import { bufferOf } from '../../shared/base/bytes.js';
+import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES, pad4 } from '../../shared/base/format.js';
+import { largeBuffer } from '../../shared/base/large-buffer.js';
+import { type Latin1Buffer, writeText } from '../../shared/base/latin1.js';
+import { type Difference, differenceOf } from '../../shared/base/rope.js';
+import { CACHE_VERSION, HISTORY_VERSION, LARGE_VERSION } from '../../shared/protocol/data-versions.js';
 import type { Crc32c } from '../log/types.js';
-import { CACHE_VERSION, HISTORY_VERSION, LARGE_VERSION } from '../protocol/data-versions.js';
 import type { Entry } from '../raft/types.js';
 import { PAGE_KEY_BYTES, trashEndKey, typeNames, ValueType } from './collections.js';
 import { crc32c as crc32cInScript } from './crc32c.js';

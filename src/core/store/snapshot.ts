@@ -16,7 +16,7 @@
  * - A load begins only when no record is staged for `apply`. From then until the load has succeeded, the store applies
  *   no entry and answers no read.
  */
-import { pad4 } from '../base/format.js';
+import { pad4 } from '../../shared/base/format.js';
 
 /** The state of the store at the moment of the snapshot. */
 export interface SnapshotState {

@@ -1,12 +1,12 @@
 /**
- * Encodes the texts that the kernel needs: names, arities and messages of src/protocol/commands.ts, as one blob in the
- * layout that assembly/front/text.ts draws. Messages that name a limit contain its number.
+ * Encodes the texts that the kernel needs: names, arities and messages of src/shared/protocol/commands.ts, as one blob
+ * in the layout that assembly/front/text.ts draws. Messages that name a limit contain its number.
  */
-import { type Command, commands, messageNames, messages, usageError } from '../protocol/commands.js';
-import { helpLines, redisLineCommands } from '../protocol/line-commands.js';
-import { redisCommands } from '../protocol/redis-commands.js';
-import { isExecutable, type RedisCommand } from '../protocol/redis-row.js';
-import { respTexts } from '../protocol/resp.js';
+import { type Command, commands, messageNames, messages, usageError } from '../../shared/protocol/commands.js';
+import { helpLines, redisLineCommands } from '../../shared/protocol/line-commands.js';
+import { redisCommands } from '../../shared/protocol/redis-commands.js';
+import { isExecutable, type RedisCommand } from '../../shared/protocol/redis-row.js';
+import { respTexts } from '../../shared/protocol/resp.js';
 import type { StoreLimits } from './store.js';
 
 export const BLOB_MAGIC = 0x31545844;

@@ -1,6 +1,6 @@
 /** The texts of the line protocol's errors. A string holds bytes, one Latin-1 character each. */
-import { quote } from '../base/quote.js';
-import { type MessageName, messageNames, messages } from '../protocol/commands.js';
+import { quote } from '../../shared/base/quote.js';
+import { type MessageName, messageNames, messages } from '../../shared/protocol/commands.js';
 import type { StoreLimits } from './store.js';
 
 /** Maximum bytes of a client's argument that a message quotes. */

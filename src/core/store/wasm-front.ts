@@ -13,10 +13,9 @@
  * - A closed connection gets no output: `drain` skips its replies, even those written before the client disconnected.
  */
 
-import { pad4 } from '../base/format.js';
-import { type Latin1Buffer, latin1View } from '../base/latin1.js';
-import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
-import { DATABASE_COUNT, type DatabaseMode, databaseModes } from '../protocol/databases.js';
+import { pad4 } from '../../shared/base/format.js';
+import { type Latin1Buffer, latin1View } from '../../shared/base/latin1.js';
+import { DATABASE_COUNT, type DatabaseMode, databaseModes } from '../../shared/protocol/databases.js';
 import {
   type Args,
   type Denial,
@@ -25,7 +24,8 @@ import {
   denialOfWatch,
   type Permissions,
   Refusal,
-} from '../protocol/permissions.js';
+} from '../../shared/protocol/permissions.js';
+import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import {
   type CommandStats,
   commandsByNumber,

@@ -3,10 +3,10 @@
  * the kernel once, and makes one string.
  */
 
-import { pad4 } from '../base/format.js';
-import { type Latin1Buffer, latin1View } from '../base/latin1.js';
+import { pad4 } from '../../shared/base/format.js';
+import { type Latin1Buffer, latin1View } from '../../shared/base/latin1.js';
+import { MAX_STORED_KEY_BYTES } from '../../shared/protocol/databases.js';
 import type { Kernel } from '../kernel/kernel.js';
-import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
 import { ValueType } from './collections.js';
 import {
   type KeyRange,

@@ -1,6 +1,6 @@
 /** A connection's open transaction, for the executor's commands (assembly/front/txn/hosted.ts). */
 
-import { HEAD_BYTES, OpFlag } from '../base/format.js';
+import { HEAD_BYTES, OpFlag } from '../../shared/base/format.js';
 import type { Kernel } from '../kernel/kernel.js';
 import { Kind, type ValueType } from './collections.js';
 import type { LiveRecord } from './store.js';

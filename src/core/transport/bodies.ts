@@ -4,7 +4,7 @@
  * they stay valid for as long as anything refers to them. Everything is verified while it arrives: a record as soon as
  * it is complete, a payload piece by piece.
  */
-import { getU32 } from '../base/bytes.js';
+import { getU32 } from '../../shared/base/bytes.js';
 import { RECORD_HEADER_BYTES, RecordOffset, verifyRecord } from '../log/record.js';
 import type { Crc32c } from '../log/types.js';
 import type { AppendRequest, Entry } from '../raft/types.js';

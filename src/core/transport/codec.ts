@@ -34,7 +34,7 @@
  * During an upgrade of a cluster, older and newer versions of the program exchange messages. So a new field must come
  * last and have a default, and a reader ignores fields after those that it knows. Every other change needs another
  * PROTOCOL_VERSION. That includes a field that an older version must not ignore. A new kind of message may go only to
- * members that support it, which a data version guarantees (src/replica/membership/versions.ts).
+ * members that support it, which a data version guarantees (src/core/replica/membership/versions.ts).
  */
 import { RECORD_HEADER_BYTES } from '../log/record.js';
 import type { BootstrapRecord, Crc32c } from '../log/types.js';

@@ -11,7 +11,7 @@
  * finds one.
  */
 import { FLOAT32_OPTIONS, Packr, REUSE_BUFFER_MODE } from 'msgpackr/pack';
-import { isAddress } from '../protocol/address.js';
+import { isAddress } from '../../shared/protocol/address.js';
 
 /** Maximum bytes of a control part. It must fit into one frame. */
 const MAX_CONTROL_BYTES = 65_520;

@@ -29,10 +29,10 @@
  * every version, so a node of any version can tell any other why it refuses the link.
  */
 
-import { getU32, putU32 } from '../base/bytes.js';
-import type { Socket } from '../env/env.js';
+import { getU32, putU32 } from '../../shared/base/bytes.js';
+import type { Socket } from '../../shared/env/env.js';
+import { PEER_MAGIC } from '../../shared/protocol/connections/sniff.js';
 import type { Crc32c } from '../log/types.js';
-import { PEER_MAGIC } from '../protocol/connections/sniff.js';
 
 export { PEER_MAGIC };
 

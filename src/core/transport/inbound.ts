@@ -2,7 +2,7 @@
  * A link that a peer dialled and on which it sends to this node. This node accepts it, answers the hello, and closes
  * the link when the peer becomes unresponsive.
  */
-import type { Socket, Timer } from '../env/env.js';
+import type { Socket, Timer } from '../../shared/env/env.js';
 import type { NodeId } from '../raft/types.js';
 import { FrameKind, PROTOCOL_VERSION } from './frame.js';
 import { type Refusal, refuse } from './refusal.js';

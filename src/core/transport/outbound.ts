@@ -10,9 +10,9 @@
  * reason.
  */
 
-import type { Wait } from '../base/waits.js';
-import type { Timer } from '../env/env.js';
-import { parseAddress } from '../protocol/address.js';
+import type { Wait } from '../../shared/base/waits.js';
+import type { Timer } from '../../shared/env/env.js';
+import { parseAddress } from '../../shared/protocol/address.js';
 import type { NodeId } from '../raft/types.js';
 import { FrameError, FrameKind, PROTOCOL_VERSION } from './frame.js';
 import { type Refusal, refuse } from './refusal.js';

@@ -10,9 +10,9 @@
  * drain event, so the queue schedules the next pump itself.
  */
 
-import { assert } from '../base/assert.js';
-import { Fifo } from '../base/fifo.js';
-import type { Socket } from '../env/env.js';
+import { assert } from '../../shared/base/assert.js';
+import { Fifo } from '../../shared/base/fifo.js';
+import type { Socket } from '../../shared/env/env.js';
 import type { Crc32c } from '../log/types.js';
 import { firstOffset, packMessage, pieceOf, rawBytes } from './codec.js';
 import { FrameFlag, FrameKind, FrameWriter, MAX_BODY_BYTES } from './frame.js';

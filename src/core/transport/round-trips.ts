@@ -1,6 +1,6 @@
 /** Times the pings of a link. Only one ping at a time is timed, so that one stall gives one measurement. */
-import { type Wait, Waits } from '../base/waits.js';
-import type { Clock } from '../env/env.js';
+import { type Wait, Waits } from '../../shared/base/waits.js';
+import type { Clock } from '../../shared/env/env.js';
 
 /** A ping waits behind this node's own data. The time that those take at 20 Mbit/s counts as load, not as a fault. */
 const minBytesPerMs = 2_500;

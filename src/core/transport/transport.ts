@@ -33,8 +33,8 @@
  * - No message can overtake bytes in the system's own socket buffers: on a slow network a heartbeat may wait for them.
  * - Without TLS, any program that can reach the port and knows the cluster id can act as a member.
  */
-import type { Wait } from '../base/waits.js';
-import type { Socket, Timer } from '../env/env.js';
+import type { Wait } from '../../shared/base/waits.js';
+import type { Socket, Timer } from '../../shared/env/env.js';
 import type { NodeId } from '../raft/types.js';
 import { PEER_MAGIC, PROTOCOL_VERSION } from './frame.js';
 import { Inbound } from './inbound.js';

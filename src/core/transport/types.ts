@@ -1,8 +1,8 @@
 /** The interface between the node and its peers. `transport.ts` explains frames, hello and flow control. */
 
-import type { Wait } from '../base/waits.js';
-import type { Encryption, Socket } from '../env/env.js';
-import type { LogEvent } from '../env/log-event.js';
+import type { Wait } from '../../shared/base/waits.js';
+import type { Encryption, Socket } from '../../shared/env/env.js';
+import type { LogEvent } from '../../shared/env/log-event.js';
 import type { BootstrapRecord, SnapshotInfo } from '../log/types.js';
 import type { Message, MessageBase, NodeId, ReadIndexResponse, VoteResponse } from '../raft/types.js';
 import type { Origin, VersionRange } from '../store/store.js';
@@ -92,8 +92,8 @@ export interface EntrySpace {
 export interface SpaceNotice extends MessageBase {
   readonly type: 'freeSpace';
   /**
-   * Logical bytes that the sender's memory can hold (src/replica/health/capacity.ts), or 0 if that is unknown or memory
-   * is far from full.
+   * Logical bytes that the sender's memory can hold (src/core/replica/health/capacity.ts), or 0 if that is unknown or
+   * memory is far from full.
    */
   readonly holds: number;
   /** The highest memory limit that the sender's arenas allow. Undefined if it has no arenas. */
@@ -119,8 +119,8 @@ export interface RebuildRequest extends MessageBase {
 export const MAX_PEER_REQUEST_BYTES = 8_388_608;
 
 /**
- * A request to another node on behalf of a client command (src/replica/peers/peer-requests.ts). Requests and responses
- * need data version 2.
+ * A request to another node on behalf of a client command (src/core/replica/peers/peer-requests.ts). Requests and
+ * responses need data version 2.
  */
 export interface PeerRequest extends MessageBase {
   readonly type: 'peerRequest';

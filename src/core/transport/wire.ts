@@ -1,6 +1,6 @@
 /** Wraps a socket between two nodes: reads and writes frames, and reports the socket's closing exactly once. */
-import type { Encryption, Env, Socket, Timer } from '../env/env.js';
-import { whyClosed } from '../env/reasons.js';
+import type { Encryption, Env, Socket, Timer } from '../../shared/env/env.js';
+import { whyClosed } from '../../shared/env/reasons.js';
 import type { Crc32c } from '../log/types.js';
 import type { NodeId } from '../raft/types.js';
 import { encodeHello, type LinkReceiver, MessageReader } from './codec.js';

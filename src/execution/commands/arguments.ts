@@ -1,7 +1,7 @@
 /** Types and argument parsers shared by all command families. Arguments are bytes, held as Latin-1 strings. */
 
+import { DATABASE_COUNT, type DatabaseMode, MAX_KEY_BYTES } from '../../shared/protocol/databases.js';
 import { read } from '../lua/deferred-cost.js';
-import { DATABASE_COUNT, type DatabaseMode, MAX_KEY_BYTES } from '../protocol/databases.js';
 import type { Keyspace } from './keyspace.js';
 import { CodedFailure, Failure, type Reply } from './replies/reply.js';
 

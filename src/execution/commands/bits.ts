@@ -1,5 +1,5 @@
 /** The bitmap commands. Bit 0 is the most significant bit of a string's first byte. */
-import { leafBytes } from '../base/rope.js';
+import { leafBytes } from '../../shared/base/rope.js';
 import { addCost, read } from '../lua/deferred-cost.js';
 import { type Command, type Family, integerOf, notInteger, syntaxError } from './arguments.js';
 import { lengthOf, putString, type StringView, spliceString, stringAt, viewOf } from './collections/large-strings.js';

@@ -1,14 +1,15 @@
 /**
- * The commands of the executor. Each is a row of src/protocol/redis-commands.ts and a function over a Keyspace, in the
- * file of its family. That function serves a plain call, MULTI, scripts and both protocols.
+ * The commands of the executor. Each is a row of src/shared/protocol/redis-commands.ts and a function over a Keyspace,
+ * in the file of its family. That function serves a plain call, MULTI, scripts and both protocols.
  *
  * The kernel has a fast path for plain string commands (assembly/front/redis/). Where both have a command, replies and
  * effects are the same: test/redis/commands.smoke.test.ts compares them.
  */
-import { argsOf, type Denial, denialOfResp, type Permissions, Refusal } from '../protocol/permissions.js';
-import { redisCommands } from '../protocol/redis-commands.js';
-import type { RedisCommand } from '../protocol/redis-row.js';
-import { Quarters } from '../store/reserve.js';
+
+import { Quarters } from '../../core/store/reserve.js';
+import { argsOf, type Denial, denialOfResp, type Permissions, Refusal } from '../../shared/protocol/permissions.js';
+import { redisCommands } from '../../shared/protocol/redis-commands.js';
+import type { RedisCommand } from '../../shared/protocol/redis-row.js';
 import { type Family, maxKeyBytes } from './arguments.js';
 import { bitCommands } from './bits.js';
 import { blockingCommands } from './blocking.js';

@@ -1,6 +1,6 @@
 /** What the executor gives a Keyspace (keyspace.ts), and what it learns from it. */
-import type { Random } from '../env/env.js';
-import type { Permissions } from '../protocol/permissions.js';
+import type { Random } from '../../shared/env/env.js';
+import type { Permissions } from '../../shared/protocol/permissions.js';
 import type { LockMemory } from './coordination/memory.js';
 import type { HistoryStore } from './history/summary.js';
 import type { Limits } from './limits.js';

@@ -4,10 +4,10 @@
  * Invariant: only keys that the client may read are ever listed. So no other key affects a reply or a count of steps.
  */
 
+import { typeName } from '../../core/store/collections.js';
+import { DATABASE_COUNT } from '../../shared/protocol/databases.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
-import { DATABASE_COUNT } from '../protocol/databases.js';
-import { typeName } from '../store/collections.js';
 import { databaseOutOfRange, type Family, parseDatabase } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
 import { commitRemedy } from './limits.js';

@@ -3,7 +3,7 @@
  * and scans. Every function throws its errors as Failures.
  */
 
-import { endOf } from '../base/prefix.js';
+import { endOf } from '../../shared/base/prefix.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { type Command, integerOf, maxInteger, minInteger, notInteger, syntaxError } from './arguments.js';
 import { separator, type Tree, type TreeItem } from './collections/tree.js';

@@ -1,6 +1,6 @@
 /**
  * The events of one request, with Redis' names and classes. A round logs one net effect for each key, so the events are
- * logged separately (src/executor/round-events.ts).
+ * logged separately (src/execution/executor/round-events.ts).
  *
  *     events   for each: its name, and its stored key, as texts of wire.ts; or `lostEvents`
  */

@@ -1,5 +1,5 @@
 /** The commands on single keys, whatever their values: existence, deadlines and names. */
-import { typeName, ValueType } from '../store/collections.js';
+import { typeName, ValueType } from '../../core/store/collections.js';
 import {
   type Command,
   deadlineOf,

@@ -1,12 +1,12 @@
 /** One layer of the write buffer (keyspace.ts), and a request's effects with their size totals. */
 
-import type { Difference, Rope } from '../base/rope.js';
+import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageBytesOf, ValueType } from '../../core/store/collections.js';
+import { changeOverhead } from '../../core/store/history.js';
+import type { Quarters } from '../../core/store/reserve.js';
+import { residentSize } from '../../core/store/resident.js';
+import { logicalSize } from '../../core/store/store.js';
+import type { Difference, Rope } from '../../shared/base/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
-import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageBytesOf, ValueType } from '../store/collections.js';
-import { changeOverhead } from '../store/history.js';
-import type { Quarters } from '../store/reserve.js';
-import { residentSize } from '../store/resident.js';
-import { logicalSize } from '../store/store.js';
 import { SortedKeys } from './listing/sorted-keys.js';
 
 export interface Item {

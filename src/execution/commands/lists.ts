@@ -1,5 +1,5 @@
 /** The commands on lists. A list is the values of the main tree, by rank. */
-import { ValueType } from '../store/collections.js';
+import { ValueType } from '../../core/store/collections.js';
 import { type Command, type Family, syntaxError } from './arguments.js';
 import { type Collection, open } from './collections/collection.js';
 import type { Tree, TreeItem } from './collections/tree.js';

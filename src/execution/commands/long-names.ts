@@ -2,7 +2,7 @@
  * V8 hashes a string of more than 16,383 characters by its length alone. Long names of one length therefore share a
  * bucket of a Map or Set, and adding them takes quadratic time. So their number is limited where clients choose them.
  */
-import { sha1 } from '../env/sha1.js';
+import { sha1 } from '../../shared/env/sha1.js';
 import { Failure } from './replies/reply.js';
 
 const maxHashedBytes = 16_383;

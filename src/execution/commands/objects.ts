@@ -1,6 +1,6 @@
 /** The commands that describe how a key is stored. */
-import { isString, ValueType } from '../store/collections.js';
-import { logicalSize } from '../store/store.js';
+import { isString, ValueType } from '../../core/store/collections.js';
+import { logicalSize } from '../../core/store/store.js';
 import { type Command, type Family, integerOf, notInteger, syntaxError } from './arguments.js';
 import { Contents } from './collections/collection.js';
 import type { Item, Keyspace } from './keyspace.js';

@@ -1,5 +1,5 @@
 /** The commands without keys that scripts can call: messages, the time, and server calls. */
-import { reservedChannelError } from '../protocol/sentinel.js';
+import { reservedChannelError } from '../../shared/protocol/sentinel.js';
 import type { Command, Family } from './arguments.js';
 import type { Message } from './keyspace.js';
 import { valueTooLarge } from './limits.js';

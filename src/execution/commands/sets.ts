@@ -2,8 +2,9 @@
  * The commands on sets, and the unions, intersections and differences that sorted sets share with them. The members of
  * a set are the keys of its main tree.
  */
+
+import { ValueType } from '../../core/store/collections.js';
 import { addCost } from '../lua/deferred-cost.js';
-import { ValueType } from '../store/collections.js';
 import { type Command, type Family, integerOf, syntaxError } from './arguments.js';
 import { type Collection, open, replace } from './collections/collection.js';
 import { minBulkItems, type Tree, type TreeItem } from './collections/tree.js';

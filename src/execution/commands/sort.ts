@@ -1,8 +1,8 @@
 /** SORT and SORT_RO. ALPHA compares bytes, as Redis does in the C locale. */
 
+import { isString, ValueType } from '../../core/store/collections.js';
+import { listingDenial } from '../../shared/protocol/permissions.js';
 import { addCost, read } from '../lua/deferred-cost.js';
-import { listingDenial } from '../protocol/permissions.js';
-import { isString, ValueType } from '../store/collections.js';
 import { type Command, type Family, maxKeyBytes, syntaxError } from './arguments.js';
 import { open, replace } from './collections/collection.js';
 import { textOf } from './collections/large-strings.js';
@@ -54,7 +54,7 @@ interface Options {
 
 const identityLookup: Lookup = (element) => element;
 
-/** Parses SORT's options. Keep it in sync with the key specification for STORE (src/protocol/redis-keys.ts). */
+/** Parses SORT's options. Keep it in sync with the key specification for STORE (src/shared/protocol/redis-keys.ts). */
 function optionsOf(keyspace: Keyspace, args: readonly string[], mayStore: boolean): Options {
   const options: Options = {
     isDescending: false,

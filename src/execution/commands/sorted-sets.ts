@@ -5,9 +5,9 @@
  * Invariant: both trees have the same members with the same scores.
  */
 
-import { endOf } from '../base/prefix.js';
+import { ValueType } from '../../core/store/collections.js';
+import { endOf } from '../../shared/base/prefix.js';
 import { addCost } from '../lua/deferred-cost.js';
-import { ValueType } from '../store/collections.js';
 import { type Command, type Family, syntaxError } from './arguments.js';
 import { type Collection, open, replace } from './collections/collection.js';
 import { minBulkItems, type Tree, type TreeItem } from './collections/tree.js';

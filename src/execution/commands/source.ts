@@ -1,5 +1,5 @@
 /** What a Keyspace (keyspace.ts) reads: a store, a transaction's snapshot, or a thread's view of one. */
-import type { OnSkip, Store } from '../store/store.js';
+import type { OnSkip, Store } from '../../core/store/store.js';
 import type { Item } from './layer.js';
 import type { Glob } from './listing/glob.js';
 

@@ -1,7 +1,8 @@
 /** The commands on strings. */
+
+import { isString, ValueType } from '../../core/store/collections.js';
+import { respMessages } from '../../shared/protocol/resp.js';
 import { addCost } from '../lua/deferred-cost.js';
-import { respMessages } from '../protocol/resp.js';
-import { isString, ValueType } from '../store/collections.js';
 import {
   type Command,
   deadlineOf,

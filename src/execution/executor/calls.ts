@@ -1,14 +1,14 @@
 /** Parses arguments into executor calls. */
 
+import { type ArgStream, PackedArgs } from '../../core/store/packed-args.js';
+import { isNamed } from '../../shared/protocol/command-sets/command-set.js';
+import { callsByDigest } from '../../shared/protocol/command-sets/execution.js';
 import { notInteger } from '../commands/arguments.js';
 import { mayWrite } from '../commands/etcd/requests.js';
 import { Failure } from '../commands/replies/reply.js';
 import { parseShebang } from '../commands/scripts/head.js';
 import type { Script } from '../commands/scripts/run.js';
 import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
-import { isNamed } from '../protocol/command-sets/command-set.js';
-import { callsByDigest } from '../protocol/command-sets/execution.js';
-import { type ArgStream, PackedArgs } from '../store/packed-args.js';
 import { type Client, firstArgs, type Submitted } from './client.js';
 import { scriptIn } from './long/bulk.js';
 import { type Call, partsOf } from './request.js';

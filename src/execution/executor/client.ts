@@ -1,10 +1,10 @@
 /** What the node knows of a client: its user, the settings of its connection, and its subscriptions. */
 
-import { categories } from '../protocol/needs.js';
-import { mayReceive, mayRun, type Permissions } from '../protocol/permissions.js';
-import type { Identity } from '../replica/users/users.js';
-import type { Packed } from '../store/packed-args.js';
-import { OneShot, type Protocol, type Sequenced } from '../store/store.js';
+import type { Identity } from '../../core/replica/users/users.js';
+import type { Packed } from '../../core/store/packed-args.js';
+import { OneShot, type Protocol, type Sequenced } from '../../core/store/store.js';
+import { categories } from '../../shared/protocol/needs.js';
+import { mayReceive, mayRun, type Permissions } from '../../shared/protocol/permissions.js';
 
 export interface Client {
   /** Unique among all connections since the node began. */
@@ -30,7 +30,7 @@ export interface Client {
   abortsExec: boolean;
   /** Set by READONLY: the client treats this node as a replica. */
   isReadOnly: boolean;
-  /** The client waits for an element (src/executor/waiting/waiters.ts). */
+  /** The client waits for an element (src/execution/executor/waiting/waiters.ts). */
   isBlocked: boolean;
   /** Set by MONITOR. */
   isMonitor: boolean;

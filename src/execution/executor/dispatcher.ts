@@ -14,10 +14,10 @@
  * published once, after it has taken effect and before its reply.
  */
 
+import { PackedArgs, takeInSlices } from '../../core/store/packed-args.js';
 import type { Message } from '../commands/keyspace.js';
 import { Failure, Ready, type Reply } from '../commands/replies/reply.js';
 import { commandNamed, mayBlock } from '../commands/table/lookup.js';
-import { PackedArgs, takeInSlices } from '../store/packed-args.js';
 import { CallQueue } from './call-queue.js';
 import { callOf, flushRefusal, noScript } from './calls.js';
 import { type Client, firstArgs, type Submitted } from './client.js';

@@ -1,8 +1,8 @@
 /** Converts a request's changes to the effects that a round logs. */
 
+import { ValueType } from '../../core/store/collections.js';
+import { type Effect, effectBytes } from '../../core/store/rounds.js';
 import type { Changes } from '../commands/keyspace.js';
-import { ValueType } from '../store/collections.js';
-import { type Effect, effectBytes } from '../store/rounds.js';
 
 export function effectsOf({ wipes, effects, pages, trash }: Changes): Effect[] {
   const roundEffects: Effect[] = wipes ? [{ kind: 'wipe' }] : [];

@@ -1,10 +1,10 @@
 /** Errors for requests that the executor refuses or abandons. They match the kernel's errors for plain commands. */
 
+import { type GiveUpReason, MAX_RECORD_BYTES } from '../../core/store/store.js';
+import type { MessageName } from '../../shared/protocol/commands.js';
+import { messageNames } from '../../shared/protocol/commands.js';
+import { respTexts } from '../../shared/protocol/resp.js';
 import { CodedFailure, Failure } from '../commands/replies/reply.js';
-import type { MessageName } from '../protocol/commands.js';
-import { messageNames } from '../protocol/commands.js';
-import { respTexts } from '../protocol/resp.js';
-import { type GiveUpReason, MAX_RECORD_BYTES } from '../store/store.js';
 
 const texts = respTexts();
 

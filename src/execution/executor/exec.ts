@@ -3,17 +3,17 @@
  * call, keeping the reply order (replies.ts).
  */
 
-import { assert } from '../base/assert.js';
-import { pad4 } from '../base/format.js';
+import { ListedArgs, PackedArgs, takeInSlices } from '../../core/store/packed-args.js';
+import { assert } from '../../shared/base/assert.js';
+import { pad4 } from '../../shared/base/format.js';
+import { isNamed } from '../../shared/protocol/command-sets/command-set.js';
+import { functionCalls } from '../../shared/protocol/command-sets/execution.js';
+import { isExecutable } from '../../shared/protocol/redis-row.js';
 import { parseDatabase } from '../commands/arguments.js';
 import { hasFunction } from '../commands/commands.js';
 import { Failure, ok, type Status } from '../commands/replies/reply.js';
 import { Writer } from '../commands/replies/wire.js';
 import { commandNamed, subcommandNamed } from '../commands/table/lookup.js';
-import { isNamed } from '../protocol/command-sets/command-set.js';
-import { functionCalls } from '../protocol/command-sets/execution.js';
-import { isExecutable } from '../protocol/redis-row.js';
-import { ListedArgs, PackedArgs, takeInSlices } from '../store/packed-args.js';
 import { type Args, flushRefusal, leadingArgsOf, partOf, recordSource } from './calls.js';
 import type { Client, Submitted } from './client.js';
 import { type Bulk, queuedLength } from './long/bulk.js';

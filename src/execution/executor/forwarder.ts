@@ -5,20 +5,20 @@
  * Invariant: a run learns its results only when this node applies the round that has them.
  */
 
-import { assert } from '../base/assert.js';
-import { HEADER_BYTES } from '../base/format.js';
+import type { ReplicaApi } from '../../core/replica/api.js';
+import { readRound } from '../../core/store/rounds.js';
+import { MAX_KEPT_REPLY } from '../../core/store/session-record.js';
+import type { GiveUpReason } from '../../core/store/store.js';
+import { assert } from '../../shared/base/assert.js';
+import { HEADER_BYTES } from '../../shared/base/format.js';
+import { leaseCommands, lockCommands } from '../../shared/protocol/command-sets/execution.js';
+import { lostDelivery } from '../../shared/protocol/lost-delivery.js';
 import { returnsData } from '../commands/etcd/requests.js';
 import type { Message } from '../commands/keyspace.js';
 import { budgetedBytes } from '../commands/replies/chunks.js';
 import { encodeFor, lineReply } from '../commands/replies/line-reply.js';
 import { type Failure, type Reply, Status } from '../commands/replies/reply.js';
 import { commandNamed } from '../commands/table/lookup.js';
-import { leaseCommands, lockCommands } from '../protocol/command-sets/execution.js';
-import { lostDelivery } from '../protocol/lost-delivery.js';
-import type { ReplicaApi } from '../replica/api.js';
-import { readRound } from '../store/rounds.js';
-import { MAX_KEPT_REPLY } from '../store/session-record.js';
-import type { GiveUpReason } from '../store/store.js';
 import type { Audit } from './activity/audit.js';
 import { BatchWriter, readResults, splitResults } from './batch.js';
 import type { Client } from './client.js';

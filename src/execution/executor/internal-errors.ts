@@ -6,8 +6,8 @@
  * request's write buffer or its whole round was dropped.
  */
 
+import type { ReplicaApi } from '../../core/replica/api.js';
 import { Failure } from '../commands/replies/reply.js';
-import type { ReplicaApi } from '../replica/api.js';
 import { Undecided } from './errors.js';
 
 /** The same error is logged at most this often, because clients may repeat a request thousands of times a second. */

@@ -1,15 +1,17 @@
 /**
  * Nobody can renew a lease during an outage, so the leader extends all of them before it counts one
- * (src/replica/time/log-time.ts). A lease does not store its TTL. It gets the time that it had left, within the bounds
- * below, unless its deadline is later anyway. Locks are not extended, because their holders have given up by then.
+ * (src/core/replica/time/log-time.ts). A lease does not store its TTL. It gets the time that it had left, within the
+ * bounds below, unless its deadline is later anyway. Locks are not extended, because their holders have given up by
+ * then.
  *
  * Invariant: log time stands still and no client writes until the extension is done. So it may take many rounds, and
  * the next leader may begin it again.
  */
+
+import { DATABASE_COUNT } from '../../shared/protocol/databases.js';
+import { isLockKey, ownerEnd, ownerPrefix } from '../../shared/protocol/lock-keys.js';
 import { leasedKeyOf } from '../commands/coordination/leases.js';
 import type { Changes, Keyspace } from '../commands/keyspace.js';
-import { DATABASE_COUNT } from '../protocol/databases.js';
-import { isLockKey, ownerEnd, ownerPrefix } from '../protocol/lock-keys.js';
 
 /** Enough for a client to reconnect and renew. */
 const minTtlMs = 10_000;

@@ -3,9 +3,9 @@
  * must get the replies that the kernel would give them.
  */
 
+import { messages } from '../../shared/protocol/commands.js';
 import { shortReplyBytes } from '../commands/replies/reply.js';
 import { commandNamed } from '../commands/table/lookup.js';
-import { messages } from '../protocol/commands.js';
 import type { Args } from './calls.js';
 import type { Submitted } from './client.js';
 import type { Call } from './request.js';

@@ -7,13 +7,14 @@
  * The stored line begins like any `lost`, which is what an older leader sends to the client. Its numbers are in base
  * 36, so that it fits the 63 bytes that a session always keeps.
  */
-import { bufferOf } from '../base/bytes.js';
+
+import type { ReplicaApi } from '../../core/replica/api.js';
+import { indexOf, isRound, readRound } from '../../core/store/rounds.js';
+import { bufferOf } from '../../shared/base/bytes.js';
+import type { Clock } from '../../shared/env/env.js';
+import { messages } from '../../shared/protocol/commands.js';
+import { lostHead } from '../../shared/protocol/lost-delivery.js';
 import { type Reply, Status } from '../commands/replies/reply.js';
-import type { Clock } from '../env/env.js';
-import { messages } from '../protocol/commands.js';
-import { lostHead } from '../protocol/lost-delivery.js';
-import type { ReplicaApi } from '../replica/api.js';
-import { indexOf, isRound, readRound } from '../store/rounds.js';
 import { readResults, splitResults } from './batch.js';
 
 const head = `${lostHead}@`;

@@ -1,8 +1,8 @@
 /** Publishes the Pub/Sub messages of scripts and pipelines. */
 
+import type { ReplicaApi } from '../../core/replica/api.js';
 import type { Failure } from '../commands/replies/reply.js';
 import { commandNamed } from '../commands/table/lookup.js';
-import type { ReplicaApi } from '../replica/api.js';
 import type { Args } from './calls.js';
 import type { Client } from './client.js';
 import { pause } from './pause.js';

@@ -1,6 +1,6 @@
 /** Processes a command's arguments in slices, yielding to other clients, because there may be a million. */
 
-import type { Env } from '../env/env.js';
+import type { Env } from '../../shared/env/env.js';
 
 /** The number of items per slice. Processing them takes a few milliseconds. */
 export const itemsPerSlice = 4_096;

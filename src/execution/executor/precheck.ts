@@ -6,9 +6,9 @@
  * invalidates the precheck. It also stops at the first check that fails or whose key expires within `precheckValidMs`.
  */
 
+import type { Store } from '../../core/store/store.js';
 import type { VerifiedChecks } from '../commands/keyspace.js';
 import { Reader } from '../commands/replies/wire.js';
-import type { Store } from '../store/store.js';
 import type { Run, Task } from './request.js';
 import type { Slice } from './slice.js';
 

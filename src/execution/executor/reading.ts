@@ -4,13 +4,13 @@
  * kernel's reads do: so a key that one read has found expired never comes back.
  */
 
+import type { Thresholds } from '../../core/config/options.js';
+import type { ReplicaApi } from '../../core/replica/api.js';
 import { type Allowed, type ExecutionContext, Keyspace } from '../commands/keyspace.js';
 import type { Limits } from '../commands/limits.js';
 import { budgetedBytes } from '../commands/replies/chunks.js';
 import { encodeFor } from '../commands/replies/line-reply.js';
 import { sizeOf } from '../commands/replies/reply.js';
-import type { Thresholds } from '../config/options.js';
-import type { ReplicaApi } from '../replica/api.js';
 import type { Hits } from './caches/hits.js';
 import { acceptsStale, showsTime } from './calls.js';
 import { refusedFor } from './errors.js';

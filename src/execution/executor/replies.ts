@@ -1,12 +1,12 @@
 /** Encodes replies on the node that received the request. */
 
+import type { ReplicaApi } from '../../core/replica/api.js';
+import type { Sequenced } from '../../core/store/store.js';
 import type { Limits } from '../commands/limits.js';
 import { ChunkWriter } from '../commands/replies/chunks.js';
 import { execTooLong } from '../commands/replies/limit.js';
 import { type Encoding, encodeFor } from '../commands/replies/line-reply.js';
 import { encode, Failure, LongReply, Ready, type Reply, sizeOf } from '../commands/replies/reply.js';
-import type { ReplicaApi } from '../replica/api.js';
-import type { Sequenced } from '../store/store.js';
 import type { Args } from './calls.js';
 import type { Client } from './client.js';
 import { Undecided } from './errors.js';

@@ -1,12 +1,12 @@
 /** The types of the requests that a node sends to the leader or a thread, and of their results. */
 
+import type { Identity } from '../../core/replica/users/users.js';
+import type { Sequenced } from '../../core/store/store.js';
+import type { Denial } from '../../shared/protocol/permissions.js';
 import type { Blocked, Changes, Message } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import { Ready, type Reply, Status } from '../commands/replies/reply.js';
 import { keysOf } from '../commands/table/lookup.js';
-import type { Denial } from '../protocol/permissions.js';
-import type { Identity } from '../replica/users/users.js';
-import type { Sequenced } from '../store/store.js';
 import type { Client, Submitted } from './client.js';
 import type { Bulk } from './long/bulk.js';
 import type { Part, Program, Request } from './run-request.js';

@@ -2,13 +2,13 @@
  * A round's keyspace events. If any write event class is enabled, they follow the batch results as one more text:
  *
  *     the first and the last revision of its requests
- *     for each request with events: its revision, and its events as a text (src/commands/events.ts)
+ *     for each request with events: its revision, and its events as a text (src/execution/commands/events.ts)
  *
  * A request without effects uses the previous revision. The round of a chain has the events of all its pieces.
  */
 
+import { indexOf, isRound, readRound } from '../../core/store/rounds.js';
 import { Reader, Writer } from '../commands/replies/wire.js';
-import { indexOf, isRound, readRound } from '../store/rounds.js';
 import { splitResults } from './batch.js';
 
 export interface RoundEvents {

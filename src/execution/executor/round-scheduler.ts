@@ -12,10 +12,10 @@
  * arrived; their origins send them again in the next one (outbox.ts).
  */
 
-import { assert } from '../base/assert.js';
+import type { Proposal } from '../../core/raft/types.js';
+import { assert } from '../../shared/base/assert.js';
 import { hasTrash } from '../commands/collections/trash.js';
 import type { ExecutionContext } from '../commands/keyspace.js';
-import type { Proposal } from '../raft/types.js';
 import { headOf, isBatch, originOf, readBatch } from './batch.js';
 import type { Caches } from './caches/caches.js';
 import type { InternalErrors } from './internal-errors.js';

@@ -5,7 +5,7 @@
  * Invariant: only `keep` changes a record, so a task that is refused or returned after `plan` leaves no answer.
  */
 
-import { type Effect, sessionEffectBytes } from '../store/rounds.js';
+import { type Effect, sessionEffectBytes } from '../../core/store/rounds.js';
 import {
   PlainOutcome,
   parseSession,
@@ -13,8 +13,8 @@ import {
   type SessionRecord,
   type StoredReply,
   sessionSize,
-} from '../store/session-record.js';
-import type { Sequenced, Store } from '../store/store.js';
+} from '../../core/store/session-record.js';
+import type { Sequenced, Store } from '../../core/store/store.js';
 
 /** The answer that a session will store if its task becomes part of the round. */
 export interface PlannedAnswer {

@@ -1,8 +1,8 @@
 /** Decides whether calls run on this node, behind the read barrier, or in a round of the leader. */
 
-import { storedKey } from '../protocol/databases.js';
-import type { ReplicaApi } from '../replica/api.js';
-import { parseSession, replyWithoutExecuting } from '../store/session-record.js';
+import type { ReplicaApi } from '../../core/replica/api.js';
+import { parseSession, replyWithoutExecuting } from '../../core/store/session-record.js';
+import { storedKey } from '../../shared/protocol/databases.js';
 import { blockingKeysOf, onlyReads } from './calls.js';
 import type { Client } from './client.js';
 import { failure } from './errors.js';

@@ -1,12 +1,12 @@
 /** Runs calls on the main thread, in a round or behind the read barrier, in slices that let other events run. */
 
+import { reverts, revisionReaders } from '../../shared/protocol/command-sets/execution.js';
+import type { Denial } from '../../shared/protocol/permissions.js';
 import { denialOf } from '../commands/commands.js';
 import { denialOfEtcd } from '../commands/etcd/requests.js';
 import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import type { Reply } from '../commands/replies/reply.js';
-import { reverts, revisionReaders } from '../protocol/command-sets/execution.js';
-import type { Denial } from '../protocol/permissions.js';
 import { blockedAsTexts, type Call, type Cost, partsOf, type Stop, watchConflictReply } from './request.js';
 import {
   noChanges,

@@ -1,6 +1,6 @@
 /** The functions that every script has: those of Lua 5.1 without files, processes, coroutines and debugging. */
 
-import type { Random } from '../env/env.js';
+import type { Random } from '../../shared/env/env.js';
 import { type Functions, functionAt, integerAt, tableAt, textAt, valueAt } from './arguments.js';
 import { compile } from './compiler.js';
 import { addCost } from './deferred-cost.js';

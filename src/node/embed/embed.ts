@@ -3,8 +3,8 @@
  *
  * Concept: the node is the one that the command line starts, with the same options, data directory, port and cluster.
  * It runs on a thread of its own, so that a busy program cannot cause a leader election. The program talks to it in two
- * ways: with a client, whose connection is a MessagePort instead of a socket, and with readers (src/reader/), which
- * look up committed data in the node's memory from any thread.
+ * ways: with a client, whose connection is a MessagePort instead of a socket, and with readers (src/node/reader/),
+ * which look up committed data in the node's memory from any thread.
  *
  * Invariant: each reading thread has its own handle. When the thread closes its reader or ends, the handle's memory
  * is reused for the next reader.
@@ -14,32 +14,32 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
-import { parseAddress } from '../client/address.js';
-import { Client, ConnectionLost, ServerError } from '../client/client.js';
-import { Connection } from '../client/connection.js';
-import { DistributedError } from '../client/core/errors.js';
-import { realPlatform } from '../client/core/real-platform.js';
-import { Db, type DbOptions, startEngine } from '../client/db/db.js';
-import { type LogLevel, NodeError, type NodeLog } from '../config/options.js';
-import { packageFile } from '../env/package-files.js';
-import { realDisk } from '../env/real-disk.js';
-import type { SharedKernel } from '../kernel/kernel.js';
-import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
+import { parseAddress } from '../../client/address.js';
+import { Client, ConnectionLost, ServerError } from '../../client/client.js';
+import { Connection } from '../../client/connection.js';
+import { DistributedError } from '../../client/core/errors.js';
+import { realPlatform } from '../../client/core/real-platform.js';
+import { Db, type DbOptions, startEngine } from '../../client/db/db.js';
+import { type LogLevel, NodeError, type NodeLog } from '../../core/config/options.js';
+import type { SharedKernel } from '../../core/kernel/kernel.js';
+import { firstStartObstacle } from '../../core/replica/first-start.js';
+import type { Metrics } from '../../core/replica/metrics/table.js';
+import { packageFile } from '../../shared/env/package-files.js';
+import { realDisk } from '../../shared/env/real-disk.js';
+import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../../shared/protocol/local-admin.js';
 import type { ReaderHandle } from '../reader/reader.js';
-import { firstStartObstacle } from '../replica/first-start.js';
-import type { Metrics } from '../replica/metrics/table.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
 import { checkEachOption, checkedOptions, type EmbeddedOptions, flagsToOptionNames } from './options.js';
 import { PortStream } from './port-stream.js';
 import { maxReaderSlots } from './reader-slots.js';
 
-export { Client, ConnectionLost, type Db, type DbOptions, DistributedError, ServerError } from '../client/client.js';
-export type { EmbeddedTls } from '../config/option-table.js';
-export { NodeError } from '../config/options.js';
-export type { LogEvent } from '../env/log-event.js';
+export { Client, ConnectionLost, type Db, type DbOptions, DistributedError, ServerError } from '../../client/client.js';
+export type { EmbeddedTls } from '../../core/config/option-table.js';
+export { NodeError } from '../../core/config/options.js';
+export type { Distribution } from '../../core/replica/metrics/meters.js';
+export type { Metrics } from '../../core/replica/metrics/table.js';
+export type { LogEvent } from '../../shared/env/log-event.js';
 export { NotReadyError, Reader, type ReaderHandle, type ReaderOptions, WrongTypeError } from '../reader/reader.js';
-export type { Distribution } from '../replica/metrics/meters.js';
-export type { Metrics } from '../replica/metrics/table.js';
 export type { EmbeddedOptions } from './options.js';
 
 /** Listeners called with the thread id when a worker started by this thread exits. */
@@ -112,7 +112,7 @@ export class EmbeddedNode {
   constructor(workerData: ThreadOptions, log: NodeLog = printLog) {
     this.#dataDir = workerData.dataDir;
     // Start through `eval`: a worker inherits --input-type from its process, and then refuses a file entry point.
-    this.#thread = new Worker(`import(${JSON.stringify(packageFile('dist/embed/thread.js'))})`, {
+    this.#thread = new Worker(`import(${JSON.stringify(packageFile('dist/node/embed/thread.js'))})`, {
       eval: true,
       workerData,
       // Like the CLI process, use a large young generation for fewer garbage collections.

@@ -1,10 +1,10 @@
 /** The messages between an embedded node's thread and its owner. */
 
 import type { MessagePort } from 'node:worker_threads';
-import type { LogLevel, NodeOptions } from '../config/options.js';
-import type { LogEvent } from '../env/log-event.js';
-import type { SharedKernel } from '../kernel/kernel.js';
-import type { Metrics } from '../replica/metrics/table.js';
+import type { LogLevel, NodeOptions } from '../../core/config/options.js';
+import type { SharedKernel } from '../../core/kernel/kernel.js';
+import type { Metrics } from '../../core/replica/metrics/table.js';
+import type { LogEvent } from '../../shared/env/log-event.js';
 import type { NodeTls } from '../server/tls.js';
 
 /** Options of a node that can travel to another thread. */

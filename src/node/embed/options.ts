@@ -1,13 +1,13 @@
 /**
  * The options of an embedded node. They are checked at run time, because most programs that pass them are JavaScript: a
  * wrong value would otherwise stop the node later, or bootstrap a cluster where the node should join one. The options
- * and their bounds are the rows of src/config/option-table.ts.
+ * and their bounds are the rows of src/core/config/option-table.ts.
  */
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { inspect } from 'node:util';
-import { isLoopback, isWildcard, parseAddress } from '../client/address.js';
+import { isLoopback, isWildcard, parseAddress } from '../../client/address.js';
 import {
   type EmbeddedTls,
   type launchOptionTable,
@@ -16,13 +16,13 @@ import {
   optionTable,
   type TlsMode,
   tlsModes,
-} from '../config/option-table.js';
-import { defaultNodeOptions, type NodeLog } from '../config/options.js';
-import { connectionLimit } from '../env/descriptors.js';
-import { memoryOfProcess } from '../env/memory.js';
-import { isPortUrl, portUrlForm } from '../protocol/address.js';
-import { cacheListForm, isCacheList, MAX_LIMIT_BYTES } from '../protocol/cluster.js';
-import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
+} from '../../core/config/option-table.js';
+import { defaultNodeOptions, type NodeLog } from '../../core/config/options.js';
+import { connectionLimit } from '../../shared/env/descriptors.js';
+import { memoryOfProcess } from '../../shared/env/memory.js';
+import { isPortUrl, portUrlForm } from '../../shared/protocol/address.js';
+import { cacheListForm, isCacheList, MAX_LIMIT_BYTES } from '../../shared/protocol/cluster.js';
+import { isMasterName, masterNameForm } from '../../shared/protocol/sentinel.js';
 import { policyOf } from '../server/tls.js';
 import type { PlainOptions, ThreadOptions } from './messages.js';
 

@@ -2,8 +2,9 @@
  * Allocates a node's reader slots: the memory that readers on other threads write to (assembly/reader/slot.ts). The
  * slot of a thread that has ended is reused for the next reader. The memory of a slot is never freed.
  */
+
+import type { WasmStore } from '../../core/store/wasm-store.js';
 import { ReaderSlot } from '../reader/reader.js';
-import type { WasmStore } from '../store/wasm-store.js';
 
 /** Each slot takes 3.1 MiB of the store's memory. */
 export const maxReaderSlots = 100;

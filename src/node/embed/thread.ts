@@ -1,14 +1,14 @@
 /** The thread of an embedded node (embed.ts). It runs the same node as the command line. */
 import type { Socket as NetSocket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';
-import type { NodeLog } from '../config/options.js';
-import { realEnv } from '../env/real.js';
-import { RealSocket } from '../env/real-socket.js';
+import type { NodeLog } from '../../core/config/options.js';
+import type { Store, StoreOptions } from '../../core/store/store.js';
+import { WasmStore } from '../../core/store/wasm-store.js';
+import { realEnv } from '../../shared/env/real.js';
+import { RealSocket } from '../../shared/env/real-socket.js';
 import { ProbeServer } from '../probes/probes.js';
 import { NodeError, type RunningNode, StrayClusterError, startRuntime } from '../server/main.js';
 import { makeTls } from '../server/tls.js';
-import type { Store, StoreOptions } from '../store/store.js';
-import { WasmStore } from '../store/wasm-store.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
 import { PortStream } from './port-stream.js';
 import { ReaderSlots } from './reader-slots.js';

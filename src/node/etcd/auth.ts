@@ -2,11 +2,12 @@
  * The users of calls. A token has a user and an end, and is signed with the stored hashes of that user's passwords. So
  * every node accepts it, no node stores it, and a new password revokes it.
  */
-import { refusal } from '../commands/etcd/requests.js';
-import { type Client, newClient } from '../executor/client.js';
-import { LOCAL_USER } from '../protocol/local-admin.js';
-import type { User } from '../replica/users/record.js';
-import { anonymousIdentity } from '../replica/users/users.js';
+
+import type { User } from '../../core/replica/users/record.js';
+import { anonymousIdentity } from '../../core/replica/users/users.js';
+import { refusal } from '../../execution/commands/etcd/requests.js';
+import { type Client, newClient } from '../../execution/executor/client.js';
+import { LOCAL_USER } from '../../shared/protocol/local-admin.js';
 import { faultOfClient } from '../server/clients/encryption.js';
 import type { Node } from '../server/node.js';
 import { identityOf } from '../server/users/gate.js';

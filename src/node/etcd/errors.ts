@@ -1,7 +1,7 @@
 /** Maps errors to the codes and texts with which etcd reports the same cause, because clients compare them. */
-import { Code, permissionDenied, refusal } from '../commands/etcd/requests.js';
-import { Failure } from '../commands/replies/reply.js';
-import { failure } from '../executor/errors.js';
+import { Code, permissionDenied, refusal } from '../../execution/commands/etcd/requests.js';
+import { Failure } from '../../execution/commands/replies/reply.js';
+import { failure } from '../../execution/executor/errors.js';
 
 export interface Status {
   readonly code: number;

@@ -3,8 +3,8 @@
  * A call has one request, and a stream answers with a line for each response.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { Code, refusal } from '../commands/etcd/requests.js';
-import type { Failure } from '../commands/replies/reply.js';
+import { Code, refusal } from '../../execution/commands/etcd/requests.js';
+import type { Failure } from '../../execution/commands/replies/reply.js';
 import type { Peer, Wire } from './call.js';
 import { malformed, type Status, statusOf, tooLarge, unserved } from './errors.js';
 import type { Services } from './etcd.js';

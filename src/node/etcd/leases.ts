@@ -1,10 +1,11 @@
-/** The service Lease. src/commands/etcd/leases.ts has what its requests do. */
-import { allLeases, attachmentsOf, findLease, isAttached, leaseIn } from '../commands/etcd/leases.js';
-import { pointOf, refusal } from '../commands/etcd/requests.js';
-import type { StoredRange } from '../commands/history/reader.js';
-import type { Client } from '../executor/client.js';
-import { clientKey } from '../protocol/databases.js';
-import { attachedIn, LEASE_BYTES } from '../store/history.js';
+/** The service Lease. src/execution/commands/etcd/leases.ts has what its requests do. */
+
+import { attachedIn, LEASE_BYTES } from '../../core/store/history.js';
+import { allLeases, attachmentsOf, findLease, isAttached, leaseIn } from '../../execution/commands/etcd/leases.js';
+import { pointOf, refusal } from '../../execution/commands/etcd/requests.js';
+import type { StoredRange } from '../../execution/commands/history/reader.js';
+import type { Client } from '../../execution/executor/client.js';
+import { clientKey } from '../../shared/protocol/databases.js';
 import type { Call } from './call.js';
 import type { Cluster } from './cluster.js';
 import { type Gathered, gather, type Scan } from './gather.js';

@@ -1,5 +1,5 @@
 /** The limits of etcd's port. docs/guides/etcd.md lists them. */
-import { MIB } from '../base/sizes.js';
+import { MIB } from '../../shared/base/sizes.js';
 
 /** etcd's own limits: on a request, on a message of gRPC, and on the operations of a branch. */
 export const maxRequestBytes = 1.5 * MIB;

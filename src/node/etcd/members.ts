@@ -1,6 +1,7 @@
 /** The members with the URLs of their etcd ports, and the status of this one. */
-import { formatAddress, parseAddress } from '../protocol/address.js';
-import { Kind, takesPart } from '../replica/membership/members.js';
+
+import { Kind, takesPart } from '../../core/replica/membership/members.js';
+import { formatAddress, parseAddress } from '../../shared/protocol/address.js';
 import type { Cluster } from './cluster.js';
 
 /** Kubernetes trusts requests for the progress of a watch only from 3.5.13 on. */

@@ -1,7 +1,7 @@
 /** The messages of etcd's v3 API that are served, with the names and numbers of its rpc.proto and kv.proto. */
 import protobuf, { type Type } from 'protobufjs/light.js';
-import type { KeyValue } from '../commands/etcd/view.js';
-import { clientKey } from '../protocol/databases.js';
+import type { KeyValue } from '../../execution/commands/etcd/view.js';
+import { clientKey } from '../../shared/protocol/databases.js';
 
 const header = 'header:Header';
 const span = 'key:bytes range_end:bytes';

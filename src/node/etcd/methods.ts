@@ -1,6 +1,6 @@
 /** The methods of etcd's API that are served. */
 import type { Type } from 'protobufjs/light.js';
-import type { Client } from '../executor/client.js';
+import type { Client } from '../../execution/executor/client.js';
 import type { Auth } from './auth.js';
 import type { Call } from './call.js';
 import type { Cluster } from './cluster.js';

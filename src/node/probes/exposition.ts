@@ -1,7 +1,7 @@
 /** Renders a node's metrics in the Prometheus text format, using prom-client. */
 import { AggregatorRegistry, Registry } from 'prom-client';
-import type { Distribution } from '../replica/metrics/meters.js';
-import { type Figure, type MetricRow, type Metrics, metricTable } from '../replica/metrics/table.js';
+import type { Distribution } from '../../core/replica/metrics/meters.js';
+import { type Figure, type MetricRow, type Metrics, metricTable } from '../../core/replica/metrics/table.js';
 
 export const contentType = Registry.PROMETHEUS_CONTENT_TYPE;
 

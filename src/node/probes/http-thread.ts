@@ -2,9 +2,9 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';
-import { descriptors } from '../env/descriptors.js';
-import { bindAddress } from '../env/real-network.js';
-import { realClock, realTimers } from '../env/real-time.js';
+import { descriptors } from '../../shared/env/descriptors.js';
+import { bindAddress } from '../../shared/env/real-network.js';
+import { realClock, realTimers } from '../../shared/env/real-time.js';
 import { contentType, exposition } from './exposition.js';
 import type { Answer, FromListener, ListenerData, ToListener } from './messages.js';
 import { NodeLink } from './node-link.js';

@@ -1,5 +1,5 @@
 /** The messages between the HTTP listener's thread and the node's thread. Questions are answered in order. */
-import type { Metrics } from '../replica/metrics/table.js';
+import type { Metrics } from '../../core/replica/metrics/table.js';
 
 export interface ListenerData {
   readonly host: string;

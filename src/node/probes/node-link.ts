@@ -1,5 +1,5 @@
 /** The HTTP listener's link to the node's thread, which a slow startup or a bug may block. */
-import type { Clock, Timers } from '../env/env.js';
+import type { Clock, Timers } from '../../shared/env/env.js';
 import type { Answer, Question, ToListener } from './messages.js';
 
 /** A request waits this long for the node. */

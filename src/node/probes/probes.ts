@@ -9,8 +9,8 @@
  * Invariant: only the listener's thread loads `node:http` and prom-client, so a node without the flag pays for neither.
  */
 import { Worker } from 'node:worker_threads';
-import { NodeError, type NodeOptions } from '../config/options.js';
-import { packageFile } from '../env/package-files.js';
+import { NodeError, type NodeOptions } from '../../core/config/options.js';
+import { packageFile } from '../../shared/env/package-files.js';
 import type { RunningNode } from '../server/main.js';
 import type { Answer, FromListener, ListenerData, Question, ToListener } from './messages.js';
 
@@ -22,7 +22,7 @@ export class ProbeServer {
 
   private constructor(workerData: ListenerData) {
     // The flags of a program that embeds a node, such as --import and --input-type, are not meant for this thread.
-    this.#thread = new Worker(packageFile('dist/probes/http-thread.js'), { workerData, execArgv: [] });
+    this.#thread = new Worker(packageFile('dist/node/probes/http-thread.js'), { workerData, execArgv: [] });
   }
 
   /** Starts the listener, or resolves with undefined if no HTTP port is configured. Rejects with a NodeError. */

@@ -16,9 +16,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
 import { markAsUntransferable, threadId } from 'node:worker_threads';
-import { recognizeAcrossCopies } from '../base/error-brand.js';
-import { pad4 } from '../base/format.js';
-import { attachKernel, type Kernel, type SharedKernel } from '../kernel/kernel.js';
+import { attachKernel, type Kernel, type SharedKernel } from '../../core/kernel/kernel.js';
+import { recognizeAcrossCopies } from '../../shared/base/error-brand.js';
+import { pad4 } from '../../shared/base/format.js';
 import {
   DATABASE_PREFIX_BYTES,
   type DatabaseMode,
@@ -29,7 +29,7 @@ import {
   MAX_KEY_BYTES,
   noDatabases,
   storedRange,
-} from '../protocol/databases.js';
+} from '../../shared/protocol/databases.js';
 
 /** What a thread needs to read. Send it to the thread with `workerData` or `postMessage`; each thread needs its own. */
 export interface ReaderHandle {
@@ -75,7 +75,7 @@ export interface ReaderOptions {
 /** Values of a reader slot's owner word, other than a thread id plus 1. */
 export const ReaderSlot = { given: 0, free: -1, ended: -2 } as const;
 
-/** Must match src/store/config.ts. */
+/** Must match src/core/store/config.ts. */
 const SETTINGS_KEY = 'cluster';
 const NO_VALUE = 0xffff_ffff;
 const LARGE_VALUE = 0xffff_fffe;

@@ -1,8 +1,8 @@
 /** An HTTP client's socket as the stream that node:http reads, with its deadline and the memory of its body. */
 import { STATUS_CODES } from 'node:http';
 import { Duplex } from 'node:stream';
-import type { Socket, Tls } from '../env/env.js';
-import { TLS_HANDSHAKE } from '../protocol/connections/sniff.js';
+import type { Socket, Tls } from '../../shared/env/env.js';
+import { TLS_HANDSHAKE } from '../../shared/protocol/connections/sniff.js';
 import type { ClientMemory } from '../server/clients/memory/client-memory.js';
 import { type Holder, Lease } from '../server/clients/memory/pool.js';
 import { HttpError, keepAliveSeconds, minBytesPerSecond, transferSeconds } from './limits.js';
@@ -128,7 +128,7 @@ export class HttpConnection extends Duplex {
     if (!this.#isInHandshake && !this.#awaitsMemory) this.socket.resume();
   }
 
-  /** Strings are written as Latin-1, the encoding used throughout src/rest. */
+  /** Strings are written as Latin-1, the encoding used throughout src/node/rest. */
   override _write(chunk: string | Buffer, _encoding: string, done: () => void): void {
     if (typeof chunk !== 'string') this.socket.write(chunk);
     else if (chunk !== '') this.socket.writeLatin1(chunk);

@@ -1,5 +1,5 @@
 /** The bounds on HTTP requests, and the error that ends one. */
-import { MIB } from '../base/sizes.js';
+import { MIB } from '../../shared/base/sizes.js';
 
 /** Limits on one command's bytes and arguments, because the node's thread parses it without yielding. */
 export const maxCommandBytes = 10 * MIB;

@@ -4,7 +4,7 @@
  *
  * Invariant: the node's handlers are never called from inside a call that the node makes.
  */
-import type { Socket, SocketHandlers, Timers } from '../env/env.js';
+import type { Socket, SocketHandlers, Timers } from '../../shared/env/env.js';
 import { unknownOutcome } from './limits.js';
 import { ReplyQueue } from './reply-queue.js';
 

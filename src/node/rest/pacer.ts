@@ -7,7 +7,7 @@
  * buffers of its socket are full, and all readers of a prefix get their changes at the same moment.
  */
 import { setImmediate } from 'node:timers/promises';
-import { Fifo } from '../base/fifo.js';
+import { Fifo } from '../../shared/base/fifo.js';
 
 /** The limits of one pause, so that a steady stream of connections cannot starve a response. */
 export const maxPauseAccepts = 32;

@@ -1,6 +1,6 @@
 /** Turns the URL and the body of a request into commands. Bytes are Latin-1 text. */
-import { commandNamed, mayBlock } from '../commands/table/lookup.js';
-import { argumentsIn } from '../protocol/redis-usage.js';
+import { commandNamed, mayBlock } from '../../execution/commands/table/lookup.js';
+import { argumentsIn } from '../../shared/protocol/redis-usage.js';
 import { badRequest, HttpError, maxArgs, maxCommandBytes, tooLarge } from './limits.js';
 
 export interface Command extends ReadonlyArray<string> {

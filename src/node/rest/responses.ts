@@ -6,8 +6,8 @@
  */
 import type { ServerResponse } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
-import { respText } from '../protocol/resp.js';
-import { respRequest } from '../protocol/resp-client.js';
+import { respText } from '../../shared/protocol/resp.js';
+import { respRequest } from '../../shared/protocol/resp-client.js';
 import type { HttpConnection } from './connection.js';
 import { badRequest, HttpError, unknownOutcome } from './limits.js';
 import { base64Format, eventFormat, eventHeaders, type Format, isError, jsonFormat, ReplyEncoder } from './replies.js';

@@ -11,9 +11,9 @@
  * request whose connection breaks.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { requestBytesOf } from '../commands/limits.js';
-import { descriptors } from '../env/descriptors.js';
-import { ListenError, type Listener, type Socket, type Timer } from '../env/env.js';
+import { requestBytesOf } from '../../execution/commands/limits.js';
+import { descriptors } from '../../shared/env/descriptors.js';
+import { ListenError, type Listener, type Socket, type Timer } from '../../shared/env/env.js';
 import { NodeError, type NodeRuntime } from '../server/main.js';
 import { readBody } from './body.js';
 import { HttpConnection } from './connection.js';

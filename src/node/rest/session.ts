@@ -1,11 +1,11 @@
 /** A token, and the link on which its user is logged in. */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Socket } from '../env/env.js';
-import { isLoopback } from '../protocol/address.js';
-import { LOCAL_USER } from '../protocol/local-admin.js';
-import { respRequest } from '../protocol/resp-client.js';
-import { digestOf, isToken } from '../replica/users/secrets.js';
-import { anonymousIdentity } from '../replica/users/users.js';
+import { digestOf, isToken } from '../../core/replica/users/secrets.js';
+import { anonymousIdentity } from '../../core/replica/users/users.js';
+import type { Socket } from '../../shared/env/env.js';
+import { isLoopback } from '../../shared/protocol/address.js';
+import { LOCAL_USER } from '../../shared/protocol/local-admin.js';
+import { respRequest } from '../../shared/protocol/resp-client.js';
 import { faultOfClient } from '../server/clients/encryption.js';
 import type { NodeRuntime } from '../server/main.js';
 import type { Node } from '../server/node.js';

@@ -11,10 +11,10 @@
 
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { endOf } from '../base/prefix.js';
-import { MIB } from '../base/sizes.js';
-import { isLockKey } from '../protocol/lock-keys.js';
-import { Failure, ReplyDecoder, type RespValue, respRequest } from '../protocol/resp-client.js';
+import { endOf } from '../../shared/base/prefix.js';
+import { MIB } from '../../shared/base/sizes.js';
+import { isLockKey } from '../../shared/protocol/lock-keys.js';
+import { Failure, ReplyDecoder, type RespValue, respRequest } from '../../shared/protocol/resp-client.js';
 import type { HttpConnection } from './connection.js';
 import { HttpError } from './limits.js';
 import { escapeUnicodeBreaks, eventHeaders } from './replies.js';
@@ -56,7 +56,7 @@ const idOffsetOf = (clusterId: Uint8Array): number => 1e15 + Number(Buffer.from(
 /** The changes no longer lead from the keys that were sent to the present ones. */
 class MustList extends Error {}
 
-/** Bytes as a JSON field, as `export` writes them. The text stays Latin-1, like all output of src/rest. */
+/** Bytes as a JSON field, as `export` writes them. The text stays Latin-1, like all output of src/node/rest. */
 function field(name: string, bytes: string): object {
   const buffer = /[\x80-\xff]/.test(bytes) && Buffer.from(bytes, 'latin1');
   return !buffer || isUtf8(buffer) ? { [name]: bytes } : { [`${name}Base64`]: buffer.toString('base64') };

@@ -11,20 +11,20 @@
  * Invariant: a connection stays open after a failed SELECT of a valid number only while the cluster has no databases.
  */
 
-import { databaseOutOfRange, parseDatabase } from '../commands/arguments.js';
-import { Failure, ok, type Reply } from '../commands/replies/reply.js';
-import type { NodeOptions } from '../config/options.js';
-import type { Client } from '../executor/client.js';
-import { refusedFor } from '../executor/errors.js';
-import type { Executor } from '../executor/executor.js';
-import { noWrites } from '../executor/request.js';
-import type { ClusterError, DatabasesAnswer } from '../protocol/cluster.js';
-import { type DatabaseMode, databaseMark } from '../protocol/databases.js';
-import type { NodeId } from '../raft/types.js';
-import type { ReplicaApi } from '../replica/api.js';
-import { databasesGoal } from '../replica/membership/changes.js';
-import { takesPart } from '../replica/membership/members.js';
-import { anonymousIdentity } from '../replica/users/users.js';
+import type { NodeOptions } from '../../core/config/options.js';
+import type { NodeId } from '../../core/raft/types.js';
+import type { ReplicaApi } from '../../core/replica/api.js';
+import { databasesGoal } from '../../core/replica/membership/changes.js';
+import { takesPart } from '../../core/replica/membership/members.js';
+import { anonymousIdentity } from '../../core/replica/users/users.js';
+import { databaseOutOfRange, parseDatabase } from '../../execution/commands/arguments.js';
+import { Failure, ok, type Reply } from '../../execution/commands/replies/reply.js';
+import type { Client } from '../../execution/executor/client.js';
+import { refusedFor } from '../../execution/executor/errors.js';
+import type { Executor } from '../../execution/executor/executor.js';
+import { noWrites } from '../../execution/executor/request.js';
+import type { ClusterError, DatabasesAnswer } from '../../shared/protocol/cluster.js';
+import { type DatabaseMode, databaseMark } from '../../shared/protocol/databases.js';
 import type { Connections } from './clients/connections.js';
 
 interface Dependencies {

@@ -8,11 +8,11 @@
  * - Each command is either answered or not run, so a client that resends the unanswered ones repeats no write.
  */
 
-import type { NodeOptions } from '../config/options.js';
-import type { Client } from '../executor/client.js';
-import { SWITCH_MASTER } from '../protocol/sentinel.js';
-import { Voters } from '../raft/quorum.js';
-import type { ReplicaApi } from '../replica/api.js';
+import type { NodeOptions } from '../../core/config/options.js';
+import { Voters } from '../../core/raft/quorum.js';
+import type { ReplicaApi } from '../../core/replica/api.js';
+import type { Client } from '../../execution/executor/client.js';
+import { SWITCH_MASTER } from '../../shared/protocol/sentinel.js';
 import type { Connections } from './clients/connections.js';
 import { hostOf } from './users/journal.js';
 

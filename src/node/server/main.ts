@@ -8,34 +8,47 @@
  *     node.ts                        the replica, and the server above it
  */
 
-import { addressConflict, NodeError, type NodeOptions } from '../config/options.js';
-import type { Env, Listener, Socket } from '../env/env.js';
-import { ListenError } from '../env/env.js';
-import type { Log } from '../log/log.js';
-import type { Crc32c } from '../log/types.js';
-import { formatAddress } from '../protocol/address.js';
-import { ContradictedEntriesError, LostEntriesError } from '../raft/invariant.js';
-import { acquireWithRetry, checkFlags, isInUse, openDataDir, ownAddress, withJoin } from '../replica/data-directory.js';
-import { arenaBytes, ringBytes, softHeapBytes } from '../replica/health/memory.js';
-import { Links } from '../replica/links.js';
-import { MovedNodeStartup } from '../replica/membership/arrival.js';
-import { formatPeers } from '../replica/membership/bootstrap.js';
-import { validateCertificate } from '../replica/membership/certificates.js';
-import { ClusterChoice } from '../replica/membership/cluster-choice.js';
-import { isOutgoing, isVoter } from '../replica/membership/members.js';
-import { Moves } from '../replica/membership/moves.js';
-import { Roster, type Scan, scanMembers } from '../replica/membership/roster.js';
-import { type Metrics, readMetrics } from '../replica/metrics/table.js';
-import type { Replica, ReplicaHost } from '../replica/replica.js';
-import { FirstLoad } from '../replica/snapshots/first-load.js';
-import { LoadProgress } from '../replica/snapshots/progress.js';
-import type { LoggedUsers } from '../replica/users/users.js';
-import { crc32c } from '../store/crc32c.js';
-import type { Store, StoreOptions } from '../store/store.js';
+import { addressConflict, NodeError, type NodeOptions } from '../../core/config/options.js';
+import type { Log } from '../../core/log/log.js';
+import type { Crc32c } from '../../core/log/types.js';
+import { ContradictedEntriesError, LostEntriesError } from '../../core/raft/invariant.js';
+import {
+  acquireWithRetry,
+  checkFlags,
+  isInUse,
+  openDataDir,
+  ownAddress,
+  withJoin,
+} from '../../core/replica/data-directory.js';
+import { arenaBytes, ringBytes, softHeapBytes } from '../../core/replica/health/memory.js';
+import { Links } from '../../core/replica/links.js';
+import { MovedNodeStartup } from '../../core/replica/membership/arrival.js';
+import { formatPeers } from '../../core/replica/membership/bootstrap.js';
+import { validateCertificate } from '../../core/replica/membership/certificates.js';
+import { ClusterChoice } from '../../core/replica/membership/cluster-choice.js';
+import { isOutgoing, isVoter } from '../../core/replica/membership/members.js';
+import { Moves } from '../../core/replica/membership/moves.js';
+import { Roster, type Scan, scanMembers } from '../../core/replica/membership/roster.js';
+import { type Metrics, readMetrics } from '../../core/replica/metrics/table.js';
+import type { Replica, ReplicaHost } from '../../core/replica/replica.js';
+import { FirstLoad } from '../../core/replica/snapshots/first-load.js';
+import { LoadProgress } from '../../core/replica/snapshots/progress.js';
+import type { LoggedUsers } from '../../core/replica/users/users.js';
+import { crc32c } from '../../core/store/crc32c.js';
+import type { Store, StoreOptions } from '../../core/store/store.js';
+import type { Env, Listener, Socket } from '../../shared/env/env.js';
+import { ListenError } from '../../shared/env/env.js';
+import { formatAddress } from '../../shared/protocol/address.js';
 import { Node } from './node.js';
 
-export type { NodeOptions } from '../config/options.js';
-export { defaultNodeOptions, NodeError, RemovedError, StrayClusterError, WrongPortError } from '../config/options.js';
+export type { NodeOptions } from '../../core/config/options.js';
+export {
+  defaultNodeOptions,
+  NodeError,
+  RemovedError,
+  StrayClusterError,
+  WrongPortError,
+} from '../../core/config/options.js';
 
 export type RunningNode = Pick<
   NodeRuntime,
@@ -351,6 +364,6 @@ export class NodeRuntime implements ReplicaHost {
 /** Loads only the module of the chosen store: a node with the JavaScript store runs no WebAssembly. */
 async function makeStore({ store, makeStore: make }: NodeOptions, options: StoreOptions): Promise<Store> {
   if (make) return make(options);
-  if (store === 'js') return new (await import('../store/twin/js-store.js')).JsStore(options);
-  return new (await import('../store/wasm-store.js')).WasmStore(options);
+  if (store === 'js') return new (await import('../../core/store/twin/js-store.js')).JsStore(options);
+  return new (await import('../../core/store/wasm-store.js')).WasmStore(options);
 }

@@ -3,10 +3,10 @@
  * `shutdownGraceMs`. Any that remain get an error.
  */
 
-import { shutdownGraceMs } from '../config/options.js';
-import type { Executor } from '../executor/executor.js';
-import { handOver } from '../replica/health/handover.js';
-import type { Replica } from '../replica/replica.js';
+import { shutdownGraceMs } from '../../core/config/options.js';
+import { handOver } from '../../core/replica/health/handover.js';
+import type { Replica } from '../../core/replica/replica.js';
+import type { Executor } from '../../execution/executor/executor.js';
 import type { Connections } from './clients/connections.js';
 
 interface Dependencies {

@@ -1,11 +1,11 @@
 /** Builds a node's TLS from its certificate files and its TLS migration mode. */
 
-import type { TlsMode } from '../config/option-table.js';
-import { NodeError, type NodeLog } from '../config/options.js';
-import { CredentialError, type CredentialFiles, Credentials } from '../env/tls/credentials.js';
-import { urisOf } from '../env/tls/peer-certificate.js';
-import { RealTls, type TlsPolicy } from '../env/tls/real-tls.js';
-import { nodeUri, OWN_PREFIX } from '../protocol/certificate-names.js';
+import type { TlsMode } from '../../core/config/option-table.js';
+import { NodeError, type NodeLog } from '../../core/config/options.js';
+import { CredentialError, type CredentialFiles, Credentials } from '../../shared/env/tls/credentials.js';
+import { urisOf } from '../../shared/env/tls/peer-certificate.js';
+import { RealTls, type TlsPolicy } from '../../shared/env/tls/real-tls.js';
+import { nodeUri, OWN_PREFIX } from '../../shared/protocol/certificate-names.js';
 
 /** What a node needs to make its TLS. */
 export interface NodeTls {

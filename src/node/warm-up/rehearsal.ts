@@ -1,5 +1,5 @@
 /** What `connect`, Redis clients and netcat commonly send: alone, through a follower, and many at once. */
-import { respRequest } from '../protocol/resp-client.js';
+import { respRequest } from '../../shared/protocol/resp-client.js';
 import type { Pause, ScratchCluster, Send } from './scratch-cluster.js';
 
 const concurrentClients = 12;

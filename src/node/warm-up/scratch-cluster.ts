@@ -8,12 +8,12 @@
  */
 import { connect, type Socket as NetSocket } from 'node:net';
 import { devNull } from 'node:os';
-import { MIB } from '../base/sizes.js';
-import { defaultNodeOptions, type NodeOptions } from '../config/options.js';
-import type { Disk, Env, Listener, Socket } from '../env/env.js';
-import { realEnv } from '../env/real.js';
-import { RealSocket } from '../env/real-socket.js';
-import { memoryDisk } from '../env/sim-disk.js';
+import { defaultNodeOptions, type NodeOptions } from '../../core/config/options.js';
+import { MIB } from '../../shared/base/sizes.js';
+import type { Disk, Env, Listener, Socket } from '../../shared/env/env.js';
+import { realEnv } from '../../shared/env/real.js';
+import { RealSocket } from '../../shared/env/real-socket.js';
+import { memoryDisk } from '../../shared/env/sim-disk.js';
 import { type NodeRuntime, startRuntime } from '../server/main.js';
 
 const host = '127.0.0.1';

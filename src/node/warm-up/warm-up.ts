@@ -27,9 +27,9 @@
  */
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
-import { MIB } from '../base/sizes.js';
-import type { NodeOptions } from '../config/options.js';
-import { connectionLimit, hasAddressLimit } from '../env/descriptors.js';
+import type { NodeOptions } from '../../core/config/options.js';
+import { MIB } from '../../shared/base/sizes.js';
+import { connectionLimit, hasAddressLimit } from '../../shared/env/descriptors.js';
 import type { NodeRuntime } from '../server/main.js';
 import { rehearse } from './rehearsal.js';
 import { type Pause, ScratchCluster } from './scratch-cluster.js';

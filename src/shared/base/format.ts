@@ -5,7 +5,7 @@
  *
  * Invariant: released logs hold these numbers, so none of them changes. A new one needs a new data version.
  *
- * Caveat: the kernel has its own sizes and limits. test/kernel/layout.portable.test.ts compares them with these.
+ * Caveat: the kernel has its own sizes and limits. test/core/kernel/layout.portable.test.ts compares them with these.
  */
 
 /** Rounds up to a multiple of 4. It does not overflow, so a length need not be validated first. */
@@ -60,7 +60,9 @@ export const OpFlag = {
   ordered: 1,
   close: 1,
 } as const;
-/** Operations used only to replay a transaction (src/executor/transactions/operations.ts), never in the log. */
+/**
+ * Operations used only to replay a transaction (src/execution/executor/transactions/operations.ts), never in the log.
+ */
 export const ReplayOp = {
   guard: 32,
   check: 33,

@@ -2,7 +2,8 @@
  * Interfaces to the outside world: clock, timers, randomness, network, disk and threads.
  *
  * Raft, log, store, protocol, transport and node reach the outside only through an `Env`. So the same code runs on real
- * sockets and files (`src/env/real-*.ts`) and on simulated ones (`src/sim/`), where one seed determines every event.
+ * sockets and files (`src/shared/env/real-*.ts`) and on simulated ones (`src/testing/sim/`), where one seed determines
+ * every event.
  *
  * Invariants:
  * - a call that registers a callback never calls it before it returns;

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { packageFile } from './package-files.js';
 
 /** Each release changes the first two files. The kernel also tells apart builds of one release. */
-const identifyingFiles = ['package.json', 'dist/protocol/release.js', 'build/release.wasm'];
+const identifyingFiles = ['package.json', 'dist/shared/protocol/release.js', 'build/release.wasm'];
 
 function digest(): string {
   const hash = createHash('sha256');

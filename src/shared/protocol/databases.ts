@@ -15,7 +15,10 @@ export const databaseForm = `a whole number from 0 to ${DATABASE_COUNT - 1}`;
 export const noDatabases =
   'this cluster has only database 0; to enable the others, run: distributed cluster databases enable';
 
-/** The database modes. `off` maps no keys; `enabling` rejects keys with the database mark (src/server/databases.ts). */
+/**
+ * The database modes. `off` maps no keys; `enabling` rejects keys with the database mark
+ * (src/node/server/databases.ts).
+ */
 export const databaseModes = ['off', 'enabling', 'on'] as const;
 export type DatabaseMode = (typeof databaseModes)[number];
 

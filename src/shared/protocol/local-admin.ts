@@ -1,6 +1,6 @@
 /**
  * How a command on the machine of a node proves that it may read the node's data directory
- * (src/server/users/local-admin.ts). It logs in as LOCAL_USER, and the proof stands in the place of the password.
+ * (src/node/server/users/local-admin.ts). It logs in as LOCAL_USER, and the proof stands in the place of the password.
  */
 export const ADMIN_FILE = 'administrator';
 export const LOCAL_USER = '@local';

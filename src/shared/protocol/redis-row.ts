@@ -7,7 +7,7 @@ type Change = readonly [version: string, text: string];
 
 /** A command of RESP, or a subcommand. Flags, tips, categories, groups and versions are those of Redis. */
 export interface RedisCommand {
-  /** The command's code in the kernel, or 0 if the kernel passes the command on to src/server. */
+  /** The command's code in the kernel, or 0 if the kernel passes the command on to src/node/server. */
   readonly code: number;
   /**
    * Where the command runs outside MULTI and scripts. `executor` is for key commands, and `node` for connection, server

@@ -71,7 +71,7 @@ export const respMessages = {
   execAborted: '-EXECABORT Transaction discarded because of previous errors.',
   execArity: "-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command",
   unknownCommand: "-ERR unknown command '\x01', with args beginning with: ",
-  /** Replies to TYPE: `none`, then the types in numeric order (src/store/collections.ts). */
+  /** Replies to TYPE: `none`, then the types in numeric order (src/core/store/collections.ts). */
   typeNone: '+none',
   typeString: '+string',
   typeList: '+list',

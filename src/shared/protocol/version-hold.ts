@@ -1,4 +1,4 @@
-/** What operators are told about `--max-data-version` (src/replica/membership/versions.ts). */
+/** What operators are told about `--max-data-version` (src/core/replica/membership/versions.ts). */
 
 /** The part of a member's STATUS that shows its `--max-data-version`. */
 interface VersionReport {

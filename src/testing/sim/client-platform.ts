@@ -1,8 +1,8 @@
 /** Lets the client of `connect` run on a simulated host. */
-import { type Address, formatAddress } from '../client/address.js';
-import type { Platform, Wire } from '../client/core/platform.js';
-import { LineSplitter } from '../client/lines.js';
-import type { Env } from '../env/env.js';
+import { type Address, formatAddress } from '../../client/address.js';
+import type { Platform, Wire } from '../../client/core/platform.js';
+import { LineSplitter } from '../../client/lines.js';
+import type { Env } from '../../shared/env/env.js';
 import type { World } from './world.js';
 
 /** Creates a simulated client platform. `env` is called per connection. Promise callbacks run after each event. */

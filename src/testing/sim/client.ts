@@ -1,8 +1,8 @@
 /** A client of a simulated cluster: one connection that uses the line protocol, or RESP. */
 
-import { Fifo } from '../base/fifo.js';
-import type { Env, Socket } from '../env/env.js';
-import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
+import { Fifo } from '../../shared/base/fifo.js';
+import type { Env, Socket } from '../../shared/env/env.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../shared/protocol/resp-client.js';
 
 type ReplyCallback = (reply: string | undefined) => void;
 

@@ -2,14 +2,14 @@
  * A whole cluster in a simulated world. It starts nodes with the same `startNode` as production, but with simulated
  * clocks, network and disks. Clients run on a host of their own and use the line protocol.
  */
-import { Db, type DbOptions, startEngine } from '../client/db/db.js';
-import type { NodeObserver } from '../config/observer.js';
-import { defaultNodeOptions, type NodeOptions } from '../config/options.js';
-import type { Env, Socket } from '../env/env.js';
-import { type CrashMode, SimDisk, type SimDiskOptions } from '../env/sim-disk.js';
-import { type RunningNode, StrayClusterError, startNode } from '../server/main.js';
-import { JsStore } from '../store/twin/js-store.js';
-import { WasmStore } from '../store/wasm-store.js';
+import { Db, type DbOptions, startEngine } from '../../client/db/db.js';
+import type { NodeObserver } from '../../core/config/observer.js';
+import { defaultNodeOptions, type NodeOptions } from '../../core/config/options.js';
+import { JsStore } from '../../core/store/twin/js-store.js';
+import { WasmStore } from '../../core/store/wasm-store.js';
+import { type RunningNode, StrayClusterError, startNode } from '../../node/server/main.js';
+import type { Env, Socket } from '../../shared/env/env.js';
+import { type CrashMode, SimDisk, type SimDiskOptions } from '../../shared/env/sim-disk.js';
 import { type Protocol, SimClient } from './client.js';
 import { clientPlatform } from './client-platform.js';
 import { SeededRandom } from './random.js';

@@ -1,7 +1,7 @@
 /**
  * The queue of events of a world: a binary heap, ordered by time and then by the order in which events were scheduled.
  */
-import type { Timer } from '../env/env.js';
+import type { Timer } from '../../shared/env/env.js';
 import type { SimHost } from './world.js';
 
 const nothing = (): void => {};

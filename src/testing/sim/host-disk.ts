@@ -2,7 +2,7 @@
  * A disk as one process sees it. Code of a dead process may still run in the simulation, in a promise for example, but
  * its calls no longer reach the disk.
  */
-import { type Disk, DiskError } from '../env/env.js';
+import { type Disk, DiskError } from '../../shared/env/env.js';
 
 export function diskOfProcess(disk: Disk, alive: () => boolean): Disk {
   return new Proxy(disk, {

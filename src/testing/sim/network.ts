@@ -11,8 +11,8 @@
  * window fills up, and then the sender's `queued` grows. Connections can also break at random (`resetChance`).
  */
 
-import { Fifo } from '../base/fifo.js';
-import { ListenError, type Listener, type Network, type Socket } from '../env/env.js';
+import { Fifo } from '../../shared/base/fifo.js';
+import { ListenError, type Listener, type Network, type Socket } from '../../shared/env/env.js';
 import { NetworkError, SimSocket } from './socket.js';
 import type { SimHost, World } from './world.js';
 

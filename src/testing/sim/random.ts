@@ -3,7 +3,7 @@
  * Generators", 2021). A 32-bit mixing function derives its first state from a text. Streams from different texts are
  * independent enough for the simulation.
  */
-import type { Random } from '../env/env.js';
+import type { Random } from '../../shared/env/env.js';
 
 const GOLDEN = 0x9e3779b9;
 

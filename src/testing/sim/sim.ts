@@ -37,11 +37,11 @@
  */
 /// <reference types="node" preserve="true" />
 
-import { defaultNodeOptions, type NodeOptions } from '../config/options.js';
-import { packageFile } from '../env/package-files.js';
+import { defaultNodeOptions, type NodeOptions } from '../../core/config/options.js';
+import { packageFile } from '../../shared/env/package-files.js';
 import { SimCluster, type StoreKind } from './cluster.js';
 
-export type { CrashMode, SimDisk } from '../env/sim-disk.js';
+export type { CrashMode, SimDisk } from '../../shared/env/sim-disk.js';
 export { SimClient } from './client.js';
 export { SimCluster, type SimDbOptions, SimNode, type StoreKind } from './cluster.js';
 export { type Conditions, calm, type SimNetwork } from './network.js';

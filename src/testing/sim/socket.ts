@@ -5,7 +5,7 @@
  *
  *     write → queue → (window) → pipe → inbox of the other end → data handler → acknowledgement → window opens
  */
-import type { Encryption, Socket, SocketHandlers } from '../env/env.js';
+import type { Encryption, Socket, SocketHandlers } from '../../shared/env/env.js';
 import type { Pipe, SimNetwork } from './network.js';
 import type { SimHost } from './world.js';
 

@@ -3,7 +3,7 @@
  * time that the task reported through `mayGoOn`. Its memory is not limited, because the size of a heap differs from run
  * to run.
  */
-import type { Thread, ThreadContext, ThreadResult, Threads, ThreadTask, Timer, Timers } from '../env/env.js';
+import type { Thread, ThreadContext, ThreadResult, Threads, ThreadTask, Timer, Timers } from '../../shared/env/env.js';
 
 /** Round-trip time of a message to a thread. */
 const messageMs = 0.2;

@@ -6,7 +6,7 @@
  *
  * So a node goes through the same steps as with node:tls, and sees the same facts.
  */
-import type { Encryption, Network, Tls } from '../env/env.js';
+import type { Encryption, Network, Tls } from '../../shared/env/env.js';
 import type { SimSocket } from './socket.js';
 
 /** A certificate that every simulated node accepts, unless it has a `fault`. */

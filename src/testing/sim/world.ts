@@ -23,8 +23,8 @@
  * Callbacks take no time, so a host is infinitely fast. If a callback throws, `run` throws that error. `run` and
  * `runUntil` are synchronous, so no promise callback can run meanwhile. `play` lets them run.
  */
-import type { Clock, Disk, Env, Network, Random, Timer, Timers } from '../env/env.js';
-import { secretsWith } from '../env/real-secrets.js';
+import type { Clock, Disk, Env, Network, Random, Timer, Timers } from '../../shared/env/env.js';
+import { secretsWith } from '../../shared/env/real-secrets.js';
 import { EventQueue, type SimEvent } from './event-queue.js';
 import { diskOfProcess } from './host-disk.js';
 import { SimNetwork } from './network.js';

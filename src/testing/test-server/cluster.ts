@@ -5,14 +5,14 @@
  * give it to another test's server, and the clients of this test would write there.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Env, Listener } from '../env/env.js';
-import { realEnv } from '../env/real.js';
-import { memoryDisk, type SimDisk } from '../env/sim-disk.js';
-import { newClient } from '../executor/client.js';
-import { clientKey, databaseOf } from '../protocol/databases.js';
-import { LOCAL_USER } from '../protocol/local-admin.js';
-import type { RestServer } from '../rest/rest.js';
-import { defaultNodeOptions, type NodeRuntime, startRuntime } from '../server/main.js';
+import { newClient } from '../../execution/executor/client.js';
+import type { RestServer } from '../../node/rest/rest.js';
+import { defaultNodeOptions, type NodeRuntime, startRuntime } from '../../node/server/main.js';
+import type { Env, Listener } from '../../shared/env/env.js';
+import { realEnv } from '../../shared/env/real.js';
+import { memoryDisk, type SimDisk } from '../../shared/env/sim-disk.js';
+import { clientKey, databaseOf } from '../../shared/protocol/databases.js';
+import { LOCAL_USER } from '../../shared/protocol/local-admin.js';
 import { inMemory } from './in-memory.js';
 import type { Settings } from './messages.js';
 import { NodeProcess } from './process.js';
@@ -107,7 +107,8 @@ export class TestCluster {
       log: () => {},
     });
     machine.runtime = await startRuntime(process.env, options);
-    if (restListener) machine.rest = await (await import('../rest/rest.js')).RestServer.open(machine.runtime, false);
+    if (restListener)
+      machine.rest = await (await import('../../node/rest/rest.js')).RestServer.open(machine.runtime, false);
   }
 
   async reset(): Promise<void> {

@@ -1,9 +1,9 @@
 /** The options of an in-memory node, used by test servers and `distributed --ephemeral`. */
 
-import { MIB } from '../base/sizes.js';
-import type { NodeOptions } from '../config/options.js';
-import { memoryOfProcess } from '../env/memory.js';
-import { fittingLimit } from '../replica/health/memory.js';
+import type { NodeOptions } from '../../core/config/options.js';
+import { fittingLimit } from '../../core/replica/health/memory.js';
+import { MIB } from '../../shared/base/sizes.js';
+import { memoryOfProcess } from '../../shared/env/memory.js';
 
 export function inMemory(options: Omit<NodeOptions, 'dataDir'>): NodeOptions {
   // Give the store a third of the memory, because the in-memory disk also holds a log and up to two snapshots.

@@ -6,7 +6,7 @@
  * Invariants: a frozen node gets its callbacks later, in their order. A killed node gets none, and leaves no timer,
  * socket or thread behind.
  */
-import type { Env, Network, Socket, SocketHandlers, Threads, Timer } from '../env/env.js';
+import type { Env, Network, Socket, SocketHandlers, Threads, Timer } from '../../shared/env/env.js';
 
 export class NodeProcess {
   readonly env: Env;

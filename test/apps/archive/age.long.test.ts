@@ -3,9 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { readIdentities } from '../../src/archive/age-keys.js';
-import { seal, unseal } from '../../src/archive/codec.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
+import { readIdentities } from '../../../src/apps/archive/age-keys.js';
+import { seal, unseal } from '../../../src/apps/archive/codec.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
 import { bytesOf } from './storage-contract.js';
 
 const folder = temporaryDirectory();

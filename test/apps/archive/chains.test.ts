@@ -1,15 +1,15 @@
 /** A chain of entries is restored whole or not at all, also if a change of the leader has interrupted it. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { type FeedPart, putBase, putSegment } from '../../src/archive/objects.js';
-import { openStorage } from '../../src/archive/storage.js';
-import { RECORD_HEADER_BYTES, readHeader } from '../../src/log/record.js';
-import type { NodeRuntime } from '../../src/server/main.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { piecesAfter } from '../../src/store/rounds.js';
-import { EntryType } from '../../src/store/store.js';
-import { BackupClient } from '../../tools/sim/backup-client.js';
-import { FeedClient } from '../../tools/sim/feed-client.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
+import { type FeedPart, putBase, putSegment } from '../../../src/apps/archive/objects.js';
+import { openStorage } from '../../../src/apps/archive/storage.js';
+import { RECORD_HEADER_BYTES, readHeader } from '../../../src/core/log/record.js';
+import { piecesAfter } from '../../../src/core/store/rounds.js';
+import { EntryType } from '../../../src/core/store/store.js';
+import type { NodeRuntime } from '../../../src/node/server/main.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { BackupClient } from '../../../tools/sim/backup-client.js';
+import { FeedClient } from '../../../tools/sim/feed-client.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
 import { valuesAt } from './states.js';
 
 const keys = 60;

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { gunzipSync } from 'node:zlib';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { describe, expect, it } from 'vitest';
-import { seal, unseal } from '../../src/archive/codec.js';
-import { CliError } from '../../src/terminal/report.js';
+import { seal, unseal } from '../../../src/apps/archive/codec.js';
+import { CliError } from '../../../src/apps/terminal/report.js';
 import { bytesOf } from './storage-contract.js';
 
 const [identity, other] = [await generateIdentity(), await generateIdentity()];

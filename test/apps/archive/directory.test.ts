@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { isArchive, openStorage } from '../../src/archive/storage.js';
+import { isArchive, openStorage } from '../../../src/apps/archive/storage.js';
 import { storageContract } from './storage-contract.js';
 
 const root = mkdtempSync(join(tmpdir(), 'distributed-storage-'));

@@ -6,9 +6,9 @@ import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { openStorage } from '../../src/archive/storage.js';
-import { Client } from '../../src/client/client.js';
-import { Cluster, hangMs, Program, until } from '../support/cluster.js';
+import { openStorage } from '../../../src/apps/archive/storage.js';
+import { Client } from '../../../src/client/client.js';
+import { Cluster, hangMs, Program, until } from '../../support/cluster.js';
 import { listObjects } from './list-objects.js';
 import { valuesAt } from './states.js';
 

@@ -1,10 +1,10 @@
 /** `backup follow` begins anew when the log has moved on without it, and when the cluster is restored. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { listHistories } from '../../src/archive/catalog.js';
-import { openStorage } from '../../src/archive/storage.js';
-import { Client } from '../../src/client/client.js';
-import { Cluster, hangMs, NodePlace, Program, runProgram, until } from '../support/cluster.js';
+import { listHistories } from '../../../src/apps/archive/catalog.js';
+import { openStorage } from '../../../src/apps/archive/storage.js';
+import { Client } from '../../../src/client/client.js';
+import { Cluster, hangMs, NodePlace, Program, runProgram, until } from '../../support/cluster.js';
 
 it("the archive reports a gap and refuses times within it, and keeps a restored cluster's history separate", async () => {
   const cluster = await Cluster.start({ size: 1, args: ['--snapshot-log-bytes', '1MiB'] });

@@ -1,12 +1,12 @@
 /** An archive with the histories of several clusters never passes an empty replacement off as the lost cluster. */
 import { beforeAll, expect, it } from 'vitest';
-import { type FeedPart, putBase, putSegment } from '../../src/archive/objects.js';
-import type { Target } from '../../src/archive/plan.js';
-import { realEnv } from '../../src/env/real.js';
-import { successorId } from '../../src/replica/membership/lineage.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { BackupClient } from '../../tools/sim/backup-client.js';
-import { FeedClient } from '../../tools/sim/feed-client.js';
+import { type FeedPart, putBase, putSegment } from '../../../src/apps/archive/objects.js';
+import type { Target } from '../../../src/apps/archive/plan.js';
+import { successorId } from '../../../src/core/replica/membership/lineage.js';
+import { realEnv } from '../../../src/shared/env/real.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { BackupClient } from '../../../tools/sim/backup-client.js';
+import { FeedClient } from '../../../tools/sim/feed-client.js';
 import { MemoryStorage } from './memory-storage.js';
 import { valuesAt } from './states.js';
 

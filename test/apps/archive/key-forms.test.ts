@@ -4,10 +4,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { armor, Encrypter, generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, describe, expect, it } from 'vitest';
-import { readIdentities, recipientsIn } from '../../src/archive/age-keys.js';
-import { seal, unseal } from '../../src/archive/codec.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
-import { savedForms, unmarkedForms } from '../support/saved-forms.js';
+import { readIdentities, recipientsIn } from '../../../src/apps/archive/age-keys.js';
+import { seal, unseal } from '../../../src/apps/archive/codec.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
+import { savedForms, unmarkedForms } from '../../support/saved-forms.js';
 import { bytesOf } from './storage-contract.js';
 
 const folder = temporaryDirectory();

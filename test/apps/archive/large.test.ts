@@ -1,10 +1,10 @@
 /** The work that a long archive causes is bounded: in listing it, in pruning it, and in reading ahead. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { listHistories } from '../../src/archive/catalog.js';
-import { keyOf, type StoredObject } from '../../src/archive/names.js';
-import { MAX_BYTES_AHEAD, MAX_REQUESTS_AHEAD, readAhead } from '../../src/archive/read-ahead.js';
-import { Retention } from '../../src/archive/retention.js';
+import { listHistories } from '../../../src/apps/archive/catalog.js';
+import { keyOf, type StoredObject } from '../../../src/apps/archive/names.js';
+import { MAX_BYTES_AHEAD, MAX_REQUESTS_AHEAD, readAhead } from '../../../src/apps/archive/read-ahead.js';
+import { Retention } from '../../../src/apps/archive/retention.js';
 import { MemoryStorage } from './memory-storage.js';
 import { bytesOf } from './storage-contract.js';
 

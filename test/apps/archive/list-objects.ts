@@ -1,5 +1,5 @@
-import { inLogOrder, objectsIn, type StoredObject } from '../../src/archive/names.js';
-import type { Storage } from '../../src/archive/storage.js';
+import { inLogOrder, objectsIn, type StoredObject } from '../../../src/apps/archive/names.js';
+import type { Storage } from '../../../src/apps/archive/storage.js';
 
 /** All bases and segments of an archive, in the order of the log. */
 export async function listObjects(storage: Storage): Promise<StoredObject[]> {

@@ -1,4 +1,4 @@
-import type { Body, Storage } from '../../src/archive/storage.js';
+import type { Body, Storage } from '../../../src/apps/archive/storage.js';
 
 export class MemoryStorage implements Storage {
   readonly name = 'archive';

@@ -1,6 +1,6 @@
 /** `--until` takes dates as people type them, and never guesses a zone. */
 import { expect, it } from 'vitest';
-import { momentAt, period } from '../../src/cli/data/moment.js';
+import { momentAt, period } from '../../../src/cli/data/moment.js';
 
 const nowMs = Date.parse('2030-01-31T15:00Z');
 

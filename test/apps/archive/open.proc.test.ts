@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { seal } from '../../src/archive/codec.js';
-import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
+import { seal } from '../../../src/apps/archive/codec.js';
+import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../../support/cluster.js';
 import { bytesOf } from './storage-contract.js';
 
 const folder = temporaryDirectory();

@@ -1,7 +1,7 @@
 /** Without its optional packages, the archive fails and says what to install. */
 import { expect, it, vi } from 'vitest';
-import { seal } from '../../src/archive/codec.js';
-import { credentialSource } from '../../src/archive/s3/credentials.js';
+import { seal } from '../../../src/apps/archive/codec.js';
+import { credentialSource } from '../../../src/apps/archive/s3/credentials.js';
 
 vi.mock('age-encryption', () => Promise.reject(new Error('absent')));
 vi.mock('@aws-sdk/credential-provider-node', () => Promise.reject(new Error('absent')));

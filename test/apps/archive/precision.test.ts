@@ -1,14 +1,14 @@
 /** `--until` restores every write that was acknowledged by a date, and none that was sent after it. */
 import { expect, it, onTestFinished } from 'vitest';
-import { openMoment } from '../../src/archive/moment.js';
-import { type FeedPart, putBase, putSegment } from '../../src/archive/objects.js';
-import { openStorage } from '../../src/archive/storage.js';
-import type { NodeOptions } from '../../src/config/options.js';
-import { RECORD_HEADER_BYTES, readHeader } from '../../src/log/record.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { BackupClient } from '../../tools/sim/backup-client.js';
-import { FeedClient } from '../../tools/sim/feed-client.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
+import { openMoment } from '../../../src/apps/archive/moment.js';
+import { type FeedPart, putBase, putSegment } from '../../../src/apps/archive/objects.js';
+import { openStorage } from '../../../src/apps/archive/storage.js';
+import type { NodeOptions } from '../../../src/core/config/options.js';
+import { RECORD_HEADER_BYTES, readHeader } from '../../../src/core/log/record.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { BackupClient } from '../../../tools/sim/backup-client.js';
+import { FeedClient } from '../../../tools/sim/feed-client.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
 import { valuesAt } from './states.js';
 
 /** These take the two paths to the log: a node encodes `INCR` itself, and the leader computes a script in a round. */

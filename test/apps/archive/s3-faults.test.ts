@@ -1,7 +1,7 @@
 /** The storage on S3, against a server that fails as the test says. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { openS3, PART_BYTES } from '../../src/archive/s3/s3.js';
-import { bucketUrl } from '../../src/archive/s3/settings.js';
+import { openS3, PART_BYTES } from '../../../src/apps/archive/s3/s3.js';
+import { bucketUrl } from '../../../src/apps/archive/s3/settings.js';
 import { type Answer, error, reply, serving } from './s3-mock.js';
 import { all, bytesOf } from './storage-contract.js';
 

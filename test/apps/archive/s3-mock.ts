@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { onTestFinished } from 'vitest';
-import { openS3 } from '../../src/archive/s3/s3.js';
+import { openS3 } from '../../../src/apps/archive/s3/s3.js';
 
 export type Answer = (response: ServerResponse, request: IncomingMessage) => void;
 

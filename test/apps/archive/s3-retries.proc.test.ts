@@ -5,11 +5,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Permanent } from '../../src/archive/errors.js';
-import { REJECTION_MS } from '../../src/archive/s3/bucket.js';
-import { RETRY_PERIOD_MS } from '../../src/archive/s3/retries.js';
-import { openS3 } from '../../src/archive/s3/s3.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
+import { Permanent } from '../../../src/apps/archive/errors.js';
+import { REJECTION_MS } from '../../../src/apps/archive/s3/bucket.js';
+import { RETRY_PERIOD_MS } from '../../../src/apps/archive/s3/retries.js';
+import { openS3 } from '../../../src/apps/archive/s3/s3.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
 import { type Answer, error, reply, serving } from './s3-mock.js';
 import { bytesOf } from './storage-contract.js';
 

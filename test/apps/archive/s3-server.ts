@@ -2,8 +2,8 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { Process } from '../deploy/programs.js';
-import { freePort, until } from '../support/cluster.js';
+import { freePort, until } from '../../support/cluster.js';
+import { Process } from '../../system/deploy/programs.js';
 
 /** Where `.ci/packages full` puts it, since Debian's rclone is too old. */
 const installed = join(homedir(), '.cache/distributed/rclone/bin/rclone');

@@ -2,9 +2,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { PART_BYTES } from '../../src/archive/s3/s3.js';
-import { openStorage } from '../../src/archive/storage.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
+import { PART_BYTES } from '../../../src/apps/archive/s3/s3.js';
+import { openStorage } from '../../../src/apps/archive/storage.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
 import { startS3 } from './s3-server.js';
 import { all, storageContract } from './storage-contract.js';
 

@@ -1,16 +1,16 @@
 /** An archive restores the moment that is asked for, or names what is wrong with it; and retention keeps it so. */
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { keyOf, type StoredObject } from '../../src/archive/names.js';
-import { type Archive, type FeedPart, putBase, putSegment } from '../../src/archive/objects.js';
-import { Retention } from '../../src/archive/retention.js';
-import { RecordOffset, readHeader, stampedMs } from '../../src/log/record.js';
-import { FrameEncoder, FrameKind } from '../../src/replica/backup/file.js';
-import { decodeBackup } from '../../src/replica/backup/transfer.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { CliError } from '../../src/terminal/report.js';
-import { BackupClient } from '../../tools/sim/backup-client.js';
-import { FeedClient } from '../../tools/sim/feed-client.js';
+import { keyOf, type StoredObject } from '../../../src/apps/archive/names.js';
+import { type Archive, type FeedPart, putBase, putSegment } from '../../../src/apps/archive/objects.js';
+import { Retention } from '../../../src/apps/archive/retention.js';
+import { CliError } from '../../../src/apps/terminal/report.js';
+import { RecordOffset, readHeader, stampedMs } from '../../../src/core/log/record.js';
+import { FrameEncoder, FrameKind } from '../../../src/core/replica/backup/file.js';
+import { decodeBackup } from '../../../src/core/replica/backup/transfer.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { BackupClient } from '../../../tools/sim/backup-client.js';
+import { FeedClient } from '../../../tools/sim/feed-client.js';
 import { MemoryStorage } from './memory-storage.js';
 import { valuesAt } from './states.js';
 

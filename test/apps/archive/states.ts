@@ -1,8 +1,8 @@
 /** Reads the strings of a state in an archive. */
-import { openMoment } from '../../src/archive/moment.js';
-import type { Archive } from '../../src/archive/objects.js';
-import type { Target } from '../../src/archive/plan.js';
-import { isLiveKey, recordsIn, withStateCheck } from '../../src/replica/backup/records.js';
+import { openMoment } from '../../../src/apps/archive/moment.js';
+import type { Archive } from '../../../src/apps/archive/objects.js';
+import type { Target } from '../../../src/apps/archive/plan.js';
+import { isLiveKey, recordsIn, withStateCheck } from '../../../src/core/replica/backup/records.js';
 
 /** `told` receives the lines for the user. */
 export async function valuesAt(

@@ -1,7 +1,7 @@
 /** What every storage must do. */
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
-import type { Body, Storage } from '../../src/archive/storage.js';
+import type { Body, Storage } from '../../../src/apps/archive/storage.js';
 
 export async function all<T>(items: AsyncIterable<T> | Iterable<T>): Promise<T[]> {
   const found: T[] = [];

@@ -3,13 +3,13 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { parseAddress } from '../../src/client/address.js';
-import { Client } from '../../src/client/client.js';
-import { Monitor } from '../../src/ui/monitor.js';
-import { installProgram, Process, pathWith, shell } from '../deploy/programs.js';
-import { Cluster, hangMs, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
-import { addGuideUser } from '../support/guide-user.js';
-import { read } from '../support/sources.js';
+import { Monitor } from '../../../src/apps/ui/monitor.js';
+import { parseAddress } from '../../../src/client/address.js';
+import { Client } from '../../../src/client/client.js';
+import { Cluster, hangMs, removeDirectory, temporaryDirectory, until } from '../../support/cluster.js';
+import { addGuideUser } from '../../support/guide-user.js';
+import { read } from '../../support/sources.js';
+import { installProgram, Process, pathWith, shell } from '../../system/deploy/programs.js';
 import { startS3 } from './s3-server.js';
 
 const blocks = [...read('docs/guides/undo.md').matchAll(/^```sh\n([\s\S]*?)\n```/gm)].map(([, block]) => block!);

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { LoadResult } from '../../src/bench/load.js';
-import { childrenOf } from '../cli/pseudo-terminal.js';
-import { filesOf, issuer } from '../support/certificates.js';
-import { Cluster, freePort, hangMs, Program, runProgram, until } from '../support/cluster.js';
+import type { LoadResult } from '../../../src/apps/bench/load.js';
+import { childrenOf } from '../../cli/pseudo-terminal.js';
+import { filesOf, issuer } from '../../support/certificates.js';
+import { Cluster, freePort, hangMs, Program, runProgram, until } from '../../support/cluster.js';
 
 /**
  * Each run got a right reply to all that it sent. A process that stands still may leave the measured time of one run

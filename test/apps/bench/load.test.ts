@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type LoadOptions, runLoad } from '../../src/bench/load.js';
+import { type LoadOptions, runLoad } from '../../../src/apps/bench/load.js';
 
 let server: Server | undefined;
 const sockets: Socket[] = [];

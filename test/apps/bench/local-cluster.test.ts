@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { leaderFirst } from '../../src/bench/local-cluster.js';
+import { leaderFirst } from '../../../src/apps/bench/local-cluster.js';
 
 it('a benchmark with a single client connects to the current leader', () => {
   const targets = [8081, 8082, 8083].map((port) => ({ host: '127.0.0.1', port }));

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { OpenLoop, type Sender } from '../../src/bench/open-loop.js';
+import { OpenLoop, type Sender } from '../../../src/apps/bench/open-loop.js';
 
 /**
  * Connections to a server that takes one millisecond for a request, but answers nothing from `stallFrom` until

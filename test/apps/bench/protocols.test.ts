@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { runLoad } from '../../src/bench/load.js';
-import { createCodec, type LoadProtocol, requestOf } from '../../src/bench/protocols/protocol.js';
-import { grpc } from '../../tools/compare/grpc.js';
+import { runLoad } from '../../../src/apps/bench/load.js';
+import { createCodec, type LoadProtocol, requestOf } from '../../../src/apps/bench/protocols/protocol.js';
+import { grpc } from '../../../tools/compare/grpc.js';
 
 /**
  * Gives the replies to a reply parser in chunks of `step` bytes. Returns how many were good and failed, and the errors.

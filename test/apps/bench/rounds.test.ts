@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { MAX_PASSES, measureRounds, rateOf } from '../../src/bench/rounds.js';
+import { MAX_PASSES, measureRounds, rateOf } from '../../../src/apps/bench/rounds.js';
 
 /** The rates of the rounds of a steady candidate and of another one, and the number of turns that each took. */
 async function measure(rateOfTurn: (turn: number) => number) {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { formatCompact, Histogram, median, spread, table, Xorshift32 } from '../../src/bench/statistics.js';
+import { formatCompact, Histogram, median, spread, table, Xorshift32 } from '../../../src/apps/bench/statistics.js';
 
 describe('the histogram', () => {
   it('overestimates a quantile by at most 1/64, and never underestimates it', () => {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { formatChart, type NodeRow, type StoreRow } from '../../src/bench/store-report.js';
-import { uncoloured } from '../../src/cli/display/style.js';
+import { formatChart, type NodeRow, type StoreRow } from '../../../src/apps/bench/store-report.js';
+import { uncoloured } from '../../../src/cli/display/style.js';
 
 const cpu = 'Intel(R) Xeon(R) Platinum 8375C CPU @ 2.90GHz';
 const machine = { cpu, cores: 128, memoryGiB: 503.5, node: 'v20.20.2', platform: 'linux x64' };

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { shapeOf } from '../../src/bench/store.js';
-import type { StoreReport } from '../../src/bench/store-report.js';
-import { runProgram } from '../support/cluster.js';
+import { shapeOf } from '../../../src/apps/bench/store.js';
+import type { StoreReport } from '../../../src/apps/bench/store-report.js';
+import { runProgram } from '../../support/cluster.js';
 
 it('distributed bench store reports one row for each store, operation and batch size', async () => {
   const args = ['bench', 'store', '--keys', '2000', '--value-size', '50', '--seconds', '0.01', '--json'];

@@ -1,7 +1,7 @@
 /** `bench store` on a terminal. */
 import { expect, it, onTestFinished } from 'vitest';
-import { childrenOf, isRunning, PseudoTerminal } from '../cli/pseudo-terminal.js';
-import { hangMs, until } from '../support/cluster.js';
+import { childrenOf, isRunning, PseudoTerminal } from '../../cli/pseudo-terminal.js';
+import { hangMs, until } from '../../support/cluster.js';
 
 function bench(flags: string, env = {}): PseudoTerminal {
   const terminal = new PseudoTerminal(`bench store --keys 1000 ${flags}`.split(' '), env);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { BareMap, encodeLines } from '../../src/bench/bare-map.js';
-import { type BenchOperation, type DataShape, fillBatches, makeList } from '../../src/bench/workload.js';
+import { BareMap, encodeLines } from '../../../src/apps/bench/bare-map.js';
+import { type BenchOperation, type DataShape, fillBatches, makeList } from '../../../src/apps/bench/workload.js';
 
 const shape: DataShape = { keys: 1000, valueSize: 100 };
 

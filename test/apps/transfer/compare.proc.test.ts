@@ -1,10 +1,10 @@
 /** `distributed compare` between a real Redis and a node. */
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { type CompareOptions, differences } from '../../src/transfer/compare.js';
-import { compareKey } from '../../src/transfer/compare-key.js';
-import { POSITION_KEY, SHIFT_MS } from '../../src/transfer/position.js';
-import { Redis } from '../../src/transfer/redis.js';
+import { type CompareOptions, differences } from '../../../src/apps/transfer/compare.js';
+import { compareKey } from '../../../src/apps/transfer/compare-key.js';
+import { POSITION_KEY, SHIFT_MS } from '../../../src/apps/transfer/position.js';
+import { Redis } from '../../../src/apps/transfer/redis.js';
 import { numbers, useServers } from './servers.js';
 
 const { node, port, url, redis, own, run } = await useServers();

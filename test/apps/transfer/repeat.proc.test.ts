@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { serverFindings } from '../../src/transfer/compatibility.js';
-import { ExtraKeys } from '../../src/transfer/extra-keys.js';
-import { POSITION_KEY } from '../../src/transfer/position.js';
-import { freePort, hangMs, program, until, watchOver } from '../support/cluster.js';
+import { serverFindings } from '../../../src/apps/transfer/compatibility.js';
+import { ExtraKeys } from '../../../src/apps/transfer/extra-keys.js';
+import { POSITION_KEY } from '../../../src/apps/transfer/position.js';
+import { freePort, hangMs, program, until, watchOver } from '../../support/cluster.js';
 import { numbers, send, startRedis, useServers } from './servers.js';
 import { runOnTerminal } from './terminal.js';
 

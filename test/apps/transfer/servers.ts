@@ -2,10 +2,10 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach } from 'vitest';
-import { Failure, type RespValue } from '../../src/protocol/resp-client.js';
-import { Redis } from '../../src/transfer/redis.js';
-import { spawnRedis } from '../redis/redis-server.js';
-import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
+import { Redis } from '../../../src/apps/transfer/redis.js';
+import { Failure, type RespValue } from '../../../src/shared/protocol/resp-client.js';
+import { spawnRedis } from '../../redis/redis-server.js';
+import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../../support/cluster.js';
 
 /** Sends command lines, and resolves with the last reply. Arguments are bytes as Latin-1 text. */
 export type Send = (...lines: string[]) => Promise<RespValue>;

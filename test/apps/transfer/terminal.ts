@@ -1,6 +1,6 @@
 import { onTestFinished } from 'vitest';
-import { PseudoTerminal } from '../cli/pseudo-terminal.js';
-import { hangMs, until } from '../support/cluster.js';
+import { PseudoTerminal } from '../../cli/pseudo-terminal.js';
+import { hangMs, until } from '../../support/cluster.js';
 
 /** Runs the program on a terminal, and types the answer if it asks. */
 export async function runOnTerminal(args: readonly string[], answer: string) {

@@ -1,7 +1,7 @@
 import { type Browser, chromium, type Dialog, type Locator, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
-import { Client, connect } from '../../src/client/client.js';
-import { freePort, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
+import { Client, connect } from '../../../src/client/client.js';
+import { freePort, removeDirectory, temporaryDirectory, until } from '../../support/cluster.js';
 import { Served, slowElections } from './served.js';
 
 const deadlineMs = 60_000;

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { root } from '../support/sources.js';
+import { root } from '../../support/sources.js';
 
 interface Queue {
   addBulk(jobs: readonly { name: string; opts: object }[]): Promise<unknown>;

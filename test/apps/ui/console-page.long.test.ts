@@ -1,7 +1,7 @@
 /** The console is the CLI's shell, and the page stays current in many tabs and for a limited user. */
 import type { WebSocketRoute } from 'playwright-core';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { freePort, Program, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
+import { freePort, Program, removeDirectory, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
 import {
   at,
   button,

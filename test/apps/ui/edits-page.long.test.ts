@@ -1,8 +1,8 @@
 /** The page writes only what its user saw and meant, also if its connection is slow or breaks. */
 import type { Locator } from 'playwright-core';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Client } from '../../src/client/client.js';
-import { defineTable, unchecked } from '../../src/client/tables/definition.js';
+import { Client } from '../../../src/client/client.js';
+import { defineTable, unchecked } from '../../../src/client/tables/definition.js';
 import {
   alerts,
   answering,

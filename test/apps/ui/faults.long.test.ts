@@ -1,7 +1,7 @@
 /** The server of the page while nodes fail, and for users with few permissions. */
 import { execFileSync } from 'node:child_process';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Client } from '../../src/client/client.js';
+import { Client } from '../../../src/client/client.js';
 import {
   Cluster,
   freePort,
@@ -10,7 +10,7 @@ import {
   runProgram,
   temporaryDirectory,
   until,
-} from '../support/cluster.js';
+} from '../../support/cluster.js';
 import { Served, slowElections } from './served.js';
 
 const cleanups: (() => unknown)[] = [];

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { defineTable, unchecked } from '../../src/client/tables/definition.js';
-import { runProgram } from '../support/cluster.js';
+import { defineTable, unchecked } from '../../../src/client/tables/definition.js';
+import { runProgram } from '../../support/cluster.js';
 import { alerts, at, button, db, eventually, field, folder, go, page, region, run, served, shows } from './browser.js';
 import { Served } from './served.js';
 

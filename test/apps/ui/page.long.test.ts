@@ -6,9 +6,9 @@ import { hostname } from 'node:os';
 import { type Duplex, pipeline } from 'node:stream';
 import type { Locator } from 'playwright-core';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { parseAddress } from '../../src/client/address.js';
-import { Client, connect } from '../../src/client/client.js';
-import { Cluster, runProgram } from '../support/cluster.js';
+import { parseAddress } from '../../../src/client/address.js';
+import { Client, connect } from '../../../src/client/client.js';
+import { Cluster, runProgram } from '../../support/cluster.js';
 import {
   alerts,
   at,

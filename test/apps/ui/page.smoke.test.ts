@@ -3,15 +3,23 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { expect, it } from 'vitest';
-import { textOf } from '../../src/cli/display/words.js';
-import { jsonEncoding } from '../../src/client/cache/json.js';
-import { msgpackEncoding } from '../../src/client/cache/msgpack.js';
-import { cachedValue } from '../../src/ui/page/cached.js';
-import { duration, fromInput, indented, invisibleInBlock, quoted, size, toInput } from '../../src/ui/page/format.js';
-import { filesUnder, linesWith, root } from '../support/sources.js';
+import { cachedValue } from '../../../src/apps/ui/page/cached.js';
+import {
+  duration,
+  fromInput,
+  indented,
+  invisibleInBlock,
+  quoted,
+  size,
+  toInput,
+} from '../../../src/apps/ui/page/format.js';
+import { textOf } from '../../../src/cli/display/words.js';
+import { jsonEncoding } from '../../../src/client/cache/json.js';
+import { msgpackEncoding } from '../../../src/client/cache/msgpack.js';
+import { filesUnder, linesWith, root } from '../../support/sources.js';
 
 it('the web page is under 100 kB compressed', () => {
-  const folder = join(root, 'dist/ui/page');
+  const folder = join(root, 'dist/apps/ui/page');
   const names = readdirSync(folder);
   expect(names).toContain('page.js');
   const bytes = names.reduce((sum, name) => sum + gzipSync(readFileSync(join(folder, name))).length, 0);
@@ -19,7 +27,7 @@ it('the web page is under 100 kB compressed', () => {
 });
 
 it('the page’s source never uses innerHTML, outerHTML or insertAdjacentHTML', () => {
-  const files = filesUnder('src/ui/page', '.ts', '.tsx');
+  const files = filesUnder('src/apps/ui/page', '.ts', '.tsx');
   expect(files.length).toBeGreaterThan(5);
   expect(files.flatMap((path) => linesWith(path, /(inner|outer|Adjacent)HTML/i))).toEqual([]);
 });

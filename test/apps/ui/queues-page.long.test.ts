@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { parseAddress } from '../../src/client/address.js';
-import { Link } from '../../src/ui/link.js';
-import { Queues } from '../../src/ui/queues.js';
-import { readScheduledJobs } from '../../src/ui/schedules.js';
-import { Streams } from '../../src/ui/streams.js';
+import { Link } from '../../../src/apps/ui/link.js';
+import { Queues } from '../../../src/apps/ui/queues.js';
+import { readScheduledJobs } from '../../../src/apps/ui/schedules.js';
+import { Streams } from '../../../src/apps/ui/streams.js';
+import { parseAddress } from '../../../src/client/address.js';
 import { at, db, eventually, go, health, page, region, send, served, shows, textOf } from './browser.js';
 import { queueWith } from './bullmq.js';
 

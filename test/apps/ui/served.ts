@@ -1,7 +1,7 @@
 /** A program that serves the web page, and a client of its API. */
 import { WebSocket } from 'ws';
-import type { Cluster, Problem, Requests, ServerEvent } from '../../src/ui/api.js';
-import { Program, type SpawnOptions, until } from '../support/cluster.js';
+import type { Cluster, Problem, Requests, ServerEvent } from '../../../src/apps/ui/api.js';
+import { Program, type SpawnOptions, until } from '../../support/cluster.js';
 
 type EventOf<Type> = Extract<ServerEvent, { type: Type }>;
 

@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { Client, connect } from '../../src/client/client.js';
-import type { Edit, Element } from '../../src/ui/api.js';
-import { Locks } from '../../src/ui/locks.js';
-import { Cluster, runProgram, until } from '../support/cluster.js';
-import { fake } from '../support/fake.js';
+import type { Edit, Element } from '../../../src/apps/ui/api.js';
+import { Locks } from '../../../src/apps/ui/locks.js';
+import { Client, connect } from '../../../src/client/client.js';
+import { Cluster, runProgram, until } from '../../support/cluster.js';
+import { fake } from '../../support/fake.js';
 import { type Events, Served } from './served.js';
 
 let cluster: Cluster;

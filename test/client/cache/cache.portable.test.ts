@@ -6,8 +6,8 @@ import { Remote } from '../../../src/client/cache/remote.js';
 import type { CacheOptions } from '../../../src/client/client.js';
 import { Engine } from '../../../src/client/core/engine.js';
 import { DistributedError } from '../../../src/client/core/errors.js';
-import { cacheRequest } from '../../../src/protocol/cluster.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import { cacheRequest } from '../../../src/shared/protocol/cluster.js';
+import type { SimCluster } from '../../../src/testing/sim/sim.js';
 import { change } from '../../support/sim-clusters.js';
 import { inCluster, isolate, keysOf, redis, tapped, track } from '../coordination/support.js';
 

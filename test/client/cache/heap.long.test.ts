@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/client.js';
-import { started } from '../../test-server/support.js';
+import { started } from '../../testing/test-server/support.js';
 
 setFlagsFromString('--expose-gc');
 const collect: () => void = runInNewContext('gc');

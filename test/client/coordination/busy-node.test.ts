@@ -1,7 +1,7 @@
 /** Locks and leases on a node whose other clients delay the requests of the executor. */
 import { expect, it } from 'vitest';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import { respRequest } from '../../../src/shared/protocol/resp-client.js';
+import type { SimCluster } from '../../../src/testing/sim/sim.js';
 import { inCluster, tapped, track } from './support.js';
 
 const MIB = 1024 ** 2;

@@ -1,9 +1,9 @@
 /** Locks and elections with many callers, and the mistakes that get an answer. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { realPlatform } from '../../../src/client/core/real-platform.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { calm } from '../../../src/sim/network.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import type { NodeRuntime } from '../../../src/node/server/main.js';
+import { calm } from '../../../src/testing/sim/network.js';
+import type { SimCluster } from '../../../src/testing/sim/sim.js';
 import { together } from '../transactions/support.js';
 import { inCluster, isolate, type Tapped, tapped, track } from './support.js';
 

@@ -1,6 +1,6 @@
 /** Who is at the front of a lock's queue, as `leader`, `observe` and the warning of a nested call see it. */
 import { expect, it } from 'vitest';
-import { queuePrefix, stampedValue } from '../../../src/protocol/lock-keys.js';
+import { queuePrefix, stampedValue } from '../../../src/shared/protocol/lock-keys.js';
 import { together } from '../transactions/support.js';
 import { inCluster, tapped, track } from './support.js';
 

@@ -3,9 +3,9 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Engine } from '../../../src/client/core/engine.js';
 import { Members } from '../../../src/client/core/members.js';
 import { Pipeline } from '../../../src/client/core/pipeline.js';
-import { runTask, scriptTask } from '../../../src/executor/long/task.js';
-import { clientPlatform } from '../../../src/sim/client-platform.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import { runTask, scriptTask } from '../../../src/execution/executor/long/task.js';
+import { clientPlatform } from '../../../src/testing/sim/client-platform.js';
+import type { SimCluster } from '../../../src/testing/sim/sim.js';
 import { inCluster, isolate, tapped, track } from './support.js';
 
 /** Starts a script on node 1 that increments `hot`, and keeps it reserved for more than the given number of seconds. */

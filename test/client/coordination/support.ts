@@ -2,9 +2,9 @@ import type { Address } from '../../../src/client/address.js';
 import type { Engine } from '../../../src/client/core/engine.js';
 import type { Wire } from '../../../src/client/core/platform.js';
 import { Db, type DbOptions, startEngine } from '../../../src/client/db/db.js';
-import { SimDisk } from '../../../src/env/sim-disk.js';
-import { clientPlatform } from '../../../src/sim/client-platform.js';
-import { type SimCluster, type SimHost, type SimulateOptions, simulate } from '../../../src/sim/sim.js';
+import { SimDisk } from '../../../src/shared/env/sim-disk.js';
+import { clientPlatform } from '../../../src/testing/sim/client-platform.js';
+import { type SimCluster, type SimHost, type SimulateOptions, simulate } from '../../../src/testing/sim/sim.js';
 
 /** Runs a program against a simulated cluster that has all commands. */
 export async function inCluster(program: (cluster: SimCluster) => Promise<void>, options: SimulateOptions = {}) {

@@ -1,5 +1,5 @@
 import type { Db } from '../../../src/client/client.js';
-import type { SimCluster, SimulateOptions } from '../../../src/sim/sim.js';
+import type { SimCluster, SimulateOptions } from '../../../src/testing/sim/sim.js';
 import { inCluster } from '../coordination/support.js';
 
 /** Runs a program against a simulated cluster that keeps the history of `p/`. */

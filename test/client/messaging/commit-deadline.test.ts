@@ -1,7 +1,7 @@
 /** The deadline of `job.commit` stands still during an outage, and only then. */
 import { expect, it, vi } from 'vitest';
 import { DistributedError, type Transaction } from '../../../src/client/client.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import type { SimCluster } from '../../../src/testing/sim/sim.js';
 import { isolate, track } from '../coordination/support.js';
 import { add, onOneNode } from './support.js';
 

@@ -1,8 +1,8 @@
 /** Pops whose replies are too long for a session. */
 import { expect, it } from 'vitest';
 import type { Db } from '../../../src/client/client.js';
-import { messages } from '../../../src/protocol/commands.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
+import type { NodeRuntime } from '../../../src/node/server/main.js';
+import { messages } from '../../../src/shared/protocol/commands.js';
 import { inCluster, tapped } from '../coordination/support.js';
 import { withDb } from '../simulated.js';
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { DistributedError } from '../../../src/client/core/errors.js';
 import type { Db } from '../../../src/client/db/db.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import type { SimCluster } from '../../../src/testing/sim/sim.js';
 import { collect, inCluster, isolate, tapped, track } from '../coordination/support.js';
 import { withDb } from '../simulated.js';
 

@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { describe, expect, it, vi } from 'vitest';
 import { type ConsumeOptions, type Db, DistributedError } from '../../../src/client/client.js';
 import { retryOwner, Scan } from '../../../src/client/messaging/repeats.js';
-import type { SimCluster, SimHost } from '../../../src/sim/sim.js';
+import type { SimCluster, SimHost } from '../../../src/testing/sim/sim.js';
 import { collect, inCluster, isolate, tapped, track } from '../coordination/support.js';
 import { ack, add, asUser, onOneNode, pendingCount, runLoops } from './support.js';
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { LineSplitter } from '../../../src/client/lines.js';
 import { encodeRequest, type Frame, FrameReader } from '../../../src/client/messaging/resp-lines.js';
-import { Failure } from '../../../src/protocol/resp-client.js';
+import { Failure } from '../../../src/shared/protocol/resp-client.js';
 import { collect, inCluster, isolate, redis, tapped } from '../coordination/support.js';
 
 const reset = { type: 'reset' };

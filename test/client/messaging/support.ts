@@ -1,5 +1,5 @@
 import type { ConsumeOptions, Db, Delivery } from '../../../src/client/client.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import type { SimCluster } from '../../../src/testing/sim/sim.js';
 import { inCluster, type Tapped, tapped } from '../coordination/support.js';
 import { together } from '../transactions/support.js';
 

@@ -1,7 +1,7 @@
 /** `work` and `retryDeadLetters`, on a simulated cluster. */
 import { describe, expect, it, vi } from 'vitest';
 import { type Db, DistributedError, type Job } from '../../../src/client/client.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import type { SimCluster } from '../../../src/testing/sim/sim.js';
 import { collect, isolate, tapped, track } from '../coordination/support.js';
 import { rejectionOf, together } from '../transactions/support.js';
 import { add, asUser, onOneNode, pendingCount } from './support.js';

@@ -1,6 +1,6 @@
 /** A table's reads overtake the client's table writes, and nothing else. */
 import { expect, it } from 'vitest';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import type { SimCluster } from '../../../src/testing/sim/sim.js';
 import { inCluster, tapped, track } from '../coordination/support.js';
 import { idsOf, Users, userOf } from './support.js';
 

@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CallOptions, Db } from '../../../src/client/client.js';
-import { CommandClass } from '../../../src/protocol/commands.js';
-import { canBeFinal } from '../../../src/protocol/final-writes.js';
-import { lineCommands } from '../../../src/protocol/line-commands.js';
+import { CommandClass } from '../../../src/shared/protocol/commands.js';
+import { canBeFinal } from '../../../src/shared/protocol/final-writes.js';
+import { lineCommands } from '../../../src/shared/protocol/line-commands.js';
 import { withCluster } from './support.js';
 
 const holdable = lineCommands.filter((row) => row.class === CommandClass.write && canBeFinal([row.name]));

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { connect, type Db, type Transaction } from '../../../src/client/client.js';
-import { startTestServer } from '../../../src/test-server/test-server.js';
+import { startTestServer } from '../../../src/testing/test-server/test-server.js';
 import { withCluster } from './support.js';
 
 /** The real platform has other rules for ticks than the simulated one. */

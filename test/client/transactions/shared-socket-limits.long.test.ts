@@ -1,6 +1,6 @@
 /** Transactions on a shared socket need no more memory or time than on sockets of their own. */
 import { expect, it } from 'vitest';
-import { calm } from '../../../src/sim/network.js';
+import { calm } from '../../../src/testing/sim/network.js';
 import { inCluster, tapped, track } from '../coordination/support.js';
 import { rejectionOf, together } from './support.js';
 

@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest';
 import type { Address } from '../../../src/client/address.js';
 import type { Db } from '../../../src/client/client.js';
-import { clientUri, nodeUri } from '../../../src/protocol/certificate-names.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { calm } from '../../../src/sim/network.js';
+import type { NodeRuntime } from '../../../src/node/server/main.js';
+import { clientUri, nodeUri } from '../../../src/shared/protocol/certificate-names.js';
+import { calm } from '../../../src/testing/sim/network.js';
 import { inCluster, tapped, track } from '../coordination/support.js';
 import { together } from './support.js';
 

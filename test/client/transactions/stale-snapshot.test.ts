@@ -1,7 +1,7 @@
 /** With `--read stale`, a node that knows no leader begins transactions on a state that may be old. */
 import { describe, expect, it } from 'vitest';
 import type { Db, Transaction } from '../../../src/client/client.js';
-import { type SimCluster, simulate } from '../../../src/sim/sim.js';
+import { type SimCluster, simulate } from '../../../src/testing/sim/sim.js';
 
 interface Case {
   /** Runs while the node is cut off, so that `write` has an effect only on the current state. */

@@ -1,6 +1,6 @@
 import { onTestFinished, vi } from 'vitest';
 import type { Db, DistributedError } from '../../../src/client/client.js';
-import { type SimCluster, type SimDbOptions, type SimulateOptions, simulate } from '../../../src/sim/sim.js';
+import { type SimCluster, type SimDbOptions, type SimulateOptions, simulate } from '../../../src/testing/sim/sim.js';
 
 /** Runs a test with a client of a simulated cluster, by default of one node, that has all its commands. */
 export async function withCluster(

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import type { Effect } from '../../src/store/rounds.js';
+import type { Effect } from '../../../src/core/store/rounds.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
 import { configPayload, u64 } from '../store/payloads.js';
 import { put, retime, roundOf } from '../store/rounds.js';
 import { head, withReply } from '../store/session-model.js';

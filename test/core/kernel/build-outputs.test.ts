@@ -1,7 +1,7 @@
 /** The rules for the kernel that need its build. test/tidy.lint.test.ts has those for its source. */
 import { describe, expect, it } from 'vitest';
-import { filesUnder, read } from '../support/sources.js';
-import { ts, violations } from '../support/syntax.js';
+import { filesUnder, read } from '../../support/sources.js';
+import { ts, violations } from '../../support/syntax.js';
 
 describe('the kernel', () => {
   const files = filesUnder('assembly', '.ts').filter((path) => !path.endsWith('.d.ts'));
@@ -22,7 +22,7 @@ describe('the kernel', () => {
       const [parameters, result] = headers.get(label)!.split('(result');
       return `${name}(${typesIn(parameters) ?? ''}): ${typesIn(result) ?? 'void'}`;
     });
-    const declared = [...read('src/kernel/exports.ts').matchAll(/^ {2}(\w+)\(([^)]*)\): (\w+);/gm)].map(
+    const declared = [...read('src/core/kernel/exports.ts').matchAll(/^ {2}(\w+)\(([^)]*)\): (\w+);/gm)].map(
       ([, name, parameters, result]) => `${name}(${parameters!.match(/(?<=\w: )\w+/g) ?? ''}): ${result}`,
     );
     expect(compiled).toContain('init(number): void');

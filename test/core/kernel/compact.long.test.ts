@@ -3,9 +3,9 @@
  * like one that never has to move anything.
  */
 import { describe, expect, test } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import { pageKey } from '../../src/store/collections.js';
-import type { Effect } from '../../src/store/rounds.js';
+import { pageKey } from '../../../src/core/store/collections.js';
+import type { Effect } from '../../../src/core/store/rounds.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
 import { configPayload, u64 } from '../store/payloads.js';
 import { head, page, remove, roundOf } from '../store/rounds.js';
 import {

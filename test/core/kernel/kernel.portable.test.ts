@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test, vi } from 'vitest';
-import { copyBytes, INITIAL_PAGES, KernelError, loadKernel, MAXIMUM_PAGES } from '../../src/kernel/kernel.js';
-import { wasm } from '../../src/kernel/wasm.js';
+import { copyBytes, INITIAL_PAGES, KernelError, loadKernel, MAXIMUM_PAGES } from '../../../src/core/kernel/kernel.js';
+import { wasm } from '../../../src/core/kernel/wasm.js';
 import { builds, set, TestKernel } from './support.js';
 
-const root = new URL('../../', import.meta.url);
+const root = new URL('../../../', import.meta.url);
 const text = (path: string) => readFileSync(new URL(path, root), 'utf8');
 const seed = new Uint8Array(16);
 

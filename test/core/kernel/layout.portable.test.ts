@@ -1,10 +1,10 @@
 /** The address map against the constants that the code uses, and each structure against the size of its region. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import * as format from '../../src/base/format.js';
-import { loadKernel } from '../../src/kernel/kernel.js';
+import { loadKernel } from '../../../src/core/kernel/kernel.js';
+import * as format from '../../../src/shared/base/format.js';
 
-const assembly = new URL('../../assembly/', import.meta.url);
+const assembly = new URL('../../../assembly/', import.meta.url);
 const source = (file: string) => readFileSync(new URL(file, assembly), 'utf8');
 const kernel = loadKernel({ seed: new Uint8Array(16), build: 'test-release' });
 
@@ -94,7 +94,7 @@ test.each([
   ['LARGEST_TTL', format.MAX_TTL_MS],
   ['MAX_PERSISTS', format.MAX_PERSISTS],
   ['MAX_SESSIONS', format.MAX_SESSIONS],
-])('%s matches the constant in src/base', (name, expected) => {
+])('%s matches the constant in src/shared/base', (name, expected) => {
   // `constant` would cut a u64 to 32 bits.
   expect(Number(Reflect.get(kernel.exports, name).value)).toBe(expected);
 });

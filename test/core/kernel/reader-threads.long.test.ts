@@ -87,7 +87,7 @@ describe.each([
       const stop = new Int32Array(new SharedArrayBuffer(4));
       const workers = Array.from({ length: threads }, () => {
         const handle = { kernel: writer.kernel.kernel.shared, desk: writer.kernel.call('newReaderSlot') >>> 0 };
-        return new Worker(new URL('../support/reader-thread.mjs', import.meta.url), {
+        return new Worker(new URL('../../support/reader-thread.mjs', import.meta.url), {
           workerData: { handle, pairs: PAIRS, stop },
         });
       });

@@ -4,11 +4,11 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import type { Kernel } from '../../src/kernel/kernel.js';
-import { respMessageNames, respTexts } from '../../src/protocol/resp.js';
-import { defaultLimits, type StoreLimits } from '../../src/store/store.js';
-import { insertLimits, textBlob } from '../../src/store/text-blob.js';
-import { fixtureFiles, readCases, requestOf, wordsOf } from '../redis/fixtures.js';
+import type { Kernel } from '../../../src/core/kernel/kernel.js';
+import { defaultLimits, type StoreLimits } from '../../../src/core/store/store.js';
+import { insertLimits, textBlob } from '../../../src/core/store/text-blob.js';
+import { respMessageNames, respTexts } from '../../../src/shared/protocol/resp.js';
+import { fixtureFiles, readCases, requestOf, wordsOf } from '../../redis/fixtures.js';
 import { Dice } from '../store/dice.js';
 import { builds, bytesOf, TestKernel } from './support.js';
 

@@ -1,8 +1,8 @@
 /** Test access to the kernel: the test builds, encoded operations, `run` and `apply`, and an independent state hash. */
 
-import type { ArenaOptions } from '../../src/kernel/arenas.js';
-import { type Kernel, loadKernel } from '../../src/kernel/kernel.js';
-import { keyLengthIn } from '../../src/store/snapshot.js';
+import type { ArenaOptions } from '../../../src/core/kernel/arenas.js';
+import { type Kernel, loadKernel } from '../../../src/core/kernel/kernel.js';
+import { keyLengthIn } from '../../../src/core/store/snapshot.js';
 import { operation } from '../store/payloads.js';
 
 export { operation };

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { HEAP_LIMIT_BYTES } from '../../src/store/resident.js';
+import { HEAP_LIMIT_BYTES } from '../../../src/core/store/resident.js';
 import { type Build, builds, bytesOf, del, set, TestKernel } from './support.js';
 
 /**
@@ -30,13 +30,13 @@ function numbered(from: number, to: number): string[] {
 }
 
 test('a table slot that reader threads can see is written with a single atomic store', () => {
-  const source = readFileSync(new URL('../../assembly/table/table.ts', import.meta.url), 'utf8');
+  const source = readFileSync(new URL('../../../assembly/table/table.ts', import.meta.url), 'utf8');
   for (const name of ['setSlot', 'clearSlot', 'insertSlot']) {
     const body = new RegExp(`function ${name}\\([\\s\\S]*?\\n}\\n`).exec(source)![0];
     expect(body.match(/(?<!atomic\.)store<u64>\(/g), name).toBe(null);
     expect(body.match(/storeShared64\(slot/g), name).toHaveLength(1);
   }
-  const readers = readFileSync(new URL('../../assembly/table/readers.ts', import.meta.url), 'utf8');
+  const readers = readFileSync(new URL('../../../assembly/table/readers.ts', import.meta.url), 'utf8');
   expect(readers).toContain('if (anyReaders()) atomic.store<u64>(at, value);');
 });
 

@@ -3,7 +3,7 @@
  * each write, fsync, rename and unlink. LOG_CRASH_STATES sets their number, LOG_CRASH_SEED the sample.
  */
 import { expect, it } from 'vitest';
-import { seeded } from '../sim/seeded.js';
+import { seeded } from '../../testing/sim/seeded.js';
 import { crashed, crashPoints, named } from './crash.js';
 
 const { LOG_CRASH_STATES = '400', LOG_CRASH_SEED = '1' } = process.env;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { DiskStep, SimDisk } from '../../src/env/sim-disk.js';
-import { fillPattern } from '../../src/log/segments/sector.js';
+import { fillPattern } from '../../../src/core/log/segments/sector.js';
+import type { DiskStep, SimDisk } from '../../../src/shared/env/sim-disk.js';
 import { type CrashPoint, crashed, crashPoints, named } from './crash.js';
 import { contents, entry, FOLDER, open, persist, SECOND_SEGMENT, settle, simDisk, simOptions, told } from './helper.js';
 import { SMALL, Workload } from './workload.js';

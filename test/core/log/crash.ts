@@ -1,5 +1,5 @@
 /** Crashes at every step of a workload, each as often as a test likes. */
-import type { CrashMode, SimDisk } from '../../src/env/sim-disk.js';
+import type { CrashMode, SimDisk } from '../../../src/shared/env/sim-disk.js';
 import { simDisk, simOptions } from './helper.js';
 import { type Promised, Workload } from './workload.js';
 

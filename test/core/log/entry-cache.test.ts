@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { EntryCache } from '../../src/log/segments/entry-cache.js';
-import type { Entry } from '../../src/raft/types.js';
-import { fake } from '../support/fake.js';
+import { EntryCache } from '../../../src/core/log/segments/entry-cache.js';
+import type { Entry } from '../../../src/core/raft/types.js';
+import { fake } from '../../support/fake.js';
 
 it('the entry cache counts the per-entry overhead of small entries', () => {
   const [cache, limitBytes, last] = [new EntryCache(0), 1024 ** 2, 20_000];

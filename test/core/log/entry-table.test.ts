@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { EntryTable } from '../../src/log/segments/entry-table.js';
+import { EntryTable } from '../../../src/core/log/segments/entry-table.js';
 
 it('the entry table stays correct as appends and trims cross page boundaries', () => {
   const table = new EntryTable();

@@ -4,11 +4,11 @@
  * (default 16; 1: all of them), LOG_FLIP_SEED which.
  */
 import { describe, expect, it } from 'vitest';
-import type { SimDisk } from '../../src/env/sim-disk.js';
-import { DAMAGED_FILE } from '../../src/log/recovery/salvage.js';
-import { batchBytes } from '../../src/log/segments/batch.js';
-import { LogError, type LogOptions } from '../../src/log/types.js';
-import { seeded } from '../sim/seeded.js';
+import { DAMAGED_FILE } from '../../../src/core/log/recovery/salvage.js';
+import { batchBytes } from '../../../src/core/log/segments/batch.js';
+import { LogError, type LogOptions } from '../../../src/core/log/types.js';
+import type { SimDisk } from '../../../src/shared/env/sim-disk.js';
+import { seeded } from '../../testing/sim/seeded.js';
 import {
   contents,
   entry,

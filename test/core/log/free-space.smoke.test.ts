@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { DiskError } from '../../src/env/env.js';
-import { SimDisk } from '../../src/env/sim-disk.js';
-import type { Log } from '../../src/log/log.js';
-import type { LogOptions } from '../../src/log/types.js';
-import { seeded } from '../sim/seeded.js';
+import type { Log } from '../../../src/core/log/log.js';
+import type { LogOptions } from '../../../src/core/log/types.js';
+import { DiskError } from '../../../src/shared/env/env.js';
+import { SimDisk } from '../../../src/shared/env/sim-disk.js';
+import { seeded } from '../../testing/sim/seeded.js';
 import {
   contents,
   entry,

@@ -1,14 +1,14 @@
 /** A directory of the log on a simulated disk, and entries for it. */
 
 import { expect } from 'vitest';
-import { SimDisk, type SimDiskOptions } from '../../src/env/sim-disk.js';
-import type { Log } from '../../src/log/log.js';
-import { openLog } from '../../src/log/log.js';
-import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../src/log/record.js';
-import type { Done, LogOptions, NewSnapshot, SnapshotInfo } from '../../src/log/types.js';
-import type { Entry } from '../../src/raft/types.js';
-import { crc32c } from '../../src/store/crc32c.js';
-import { seeded } from '../sim/seeded.js';
+import type { Log } from '../../../src/core/log/log.js';
+import { openLog } from '../../../src/core/log/log.js';
+import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/core/log/record.js';
+import type { Done, LogOptions, NewSnapshot, SnapshotInfo } from '../../../src/core/log/types.js';
+import type { Entry } from '../../../src/core/raft/types.js';
+import { crc32c } from '../../../src/core/store/crc32c.js';
+import { SimDisk, type SimDiskOptions } from '../../../src/shared/env/sim-disk.js';
+import { seeded } from '../../testing/sim/seeded.js';
 
 export const FOLDER = '/data/node-1';
 export const FIRST_SEGMENT = `${FOLDER}/wal-0000000001-0000000001.seg`;

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { BOOTSTRAP_MAGIC, BootstrapOffset, encodeBootstrap } from '../../src/log/bootstrap-record.js';
-import { META_BYTES, META_FILE, META_MAGIC, MetaOffset } from '../../src/log/meta.js';
+import { BOOTSTRAP_MAGIC, BootstrapOffset, encodeBootstrap } from '../../../src/core/log/bootstrap-record.js';
+import { META_BYTES, META_FILE, META_MAGIC, MetaOffset } from '../../../src/core/log/meta.js';
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
@@ -9,7 +9,7 @@ import {
   batchBytes,
   readBatchHeader,
   writeBatchHeader,
-} from '../../src/log/segments/batch.js';
+} from '../../../src/core/log/segments/batch.js';
 import {
   fillPattern,
   isPattern,
@@ -17,7 +17,7 @@ import {
   PATTERN_MAGIC,
   PatternOffset,
   SECTOR,
-} from '../../src/log/segments/sector.js';
+} from '../../../src/core/log/segments/sector.js';
 import {
   encodeSegmentHeader,
   parseSegmentName,
@@ -26,7 +26,7 @@ import {
   SegmentOffset,
   segmentFault,
   segmentName,
-} from '../../src/log/segments/segment.js';
+} from '../../../src/core/log/segments/segment.js';
 import {
   BLOCK_HEADER_BYTES,
   BLOCK_MAGIC,
@@ -47,9 +47,9 @@ import {
   TRAILER_MAGIC,
   TrailerOffset,
   verifyBlock,
-} from '../../src/log/snapshots/snapshot-file.js';
-import { decodeVote, encodeVote, VOTE_BYTES, VOTE_MAGIC, VoteOffset } from '../../src/log/vote.js';
-import { crc32c } from '../../src/store/crc32c.js';
+} from '../../../src/core/log/snapshots/snapshot-file.js';
+import { decodeVote, encodeVote, VOTE_BYTES, VOTE_MAGIC, VoteOffset } from '../../../src/core/log/vote.js';
+import { crc32c } from '../../../src/core/store/crc32c.js';
 import { type DrawnRow, drawing } from './drawing.js';
 import { FOLDER, open, simDisk } from './helper.js';
 
@@ -57,10 +57,11 @@ const identity = Uint8Array.from({ length: 16 }, (_, i) => i + 1);
 const place = { identity, generation: 5, segment: 9 };
 
 /**
- * The rows of the drawing in `src/log/<file>` whose first row is `magic … ("name")`, without a gap between the fields.
+ * The rows of the drawing in `src/core/log/<file>` whose first row is `magic … ("name")`, without a gap between the
+ * fields.
  */
 function rows(file: string, name: string): DrawnRow[] {
-  const all = drawing(readFileSync(`src/log/${file}`, 'utf8'), `("${name}")`);
+  const all = drawing(readFileSync(`src/core/log/${file}`, 'utf8'), `("${name}")`);
   for (const [i, row] of all.slice(0, -1).entries()) {
     if (row.bytes > 0) expect([name, row.text, row.offset + row.bytes]).toEqual([name, row.text, all[i + 1]!.offset]);
   }

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { SimDisk } from '../../src/env/sim-disk.js';
-import type { Log } from '../../src/log/log.js';
-import { EntryCache } from '../../src/log/segments/entry-cache.js';
-import { SegmentLedger } from '../../src/log/space/ledger.js';
-import { LogError } from '../../src/log/types.js';
-import { VOTE_FILES } from '../../src/log/vote.js';
-import type { Entry } from '../../src/raft/types.js';
+import type { Log } from '../../../src/core/log/log.js';
+import { EntryCache } from '../../../src/core/log/segments/entry-cache.js';
+import { SegmentLedger } from '../../../src/core/log/space/ledger.js';
+import { LogError } from '../../../src/core/log/types.js';
+import { VOTE_FILES } from '../../../src/core/log/vote.js';
+import type { Entry } from '../../../src/core/raft/types.js';
+import { SimDisk } from '../../../src/shared/env/sim-disk.js';
 import {
   contents,
   entry,

@@ -2,8 +2,8 @@ import { constants, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { realDisk } from '../../src/env/real-disk.js';
-import { openFlags } from '../env/fdinfo.js';
+import { realDisk } from '../../../src/shared/env/real-disk.js';
+import { openFlags } from '../../shared/env/fdinfo.js';
 import { contents, entry, open, persist, told } from './helper.js';
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'log-')));

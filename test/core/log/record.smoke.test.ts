@@ -9,8 +9,8 @@ import {
   readHeader,
   verifyRecord,
   writeRecordHeader,
-} from '../../src/log/record.js';
-import { joinedCrc } from '../../src/log/segments/joined-crc.js';
+} from '../../../src/core/log/record.js';
+import { joinedCrc } from '../../../src/core/log/segments/joined-crc.js';
 import { plainCrc32c } from './crc32c.js';
 import { drawing } from './drawing.js';
 
@@ -40,7 +40,7 @@ describe('the header of a record', () => {
   });
 
   it('has the layout that is documented in the source', () => {
-    const rows = drawing(readFileSync('src/log/record.ts', 'utf8'), 'magic 0x31454c44');
+    const rows = drawing(readFileSync('src/core/log/record.ts', 'utf8'), 'magic 0x31454c44');
     const at = (text: string) => rows.find((row) => row.text.startsWith(text))?.offset;
     expect(at('magic')).toBe(RecordOffset.magic);
     expect(at('CRC32C of bytes')).toBe(RecordOffset.headerCrc);

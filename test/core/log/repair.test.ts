@@ -1,11 +1,11 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { SimDisk } from '../../src/env/sim-disk.js';
-import { BOOTSTRAP_FILE } from '../../src/log/bootstrap-record.js';
-import type { Log } from '../../src/log/log.js';
-import { META_FILE } from '../../src/log/meta.js';
-import { DAMAGED_FILE } from '../../src/log/recovery/salvage.js';
-import { batchBytes } from '../../src/log/segments/batch.js';
-import type { LogOptions } from '../../src/log/types.js';
+import { BOOTSTRAP_FILE } from '../../../src/core/log/bootstrap-record.js';
+import type { Log } from '../../../src/core/log/log.js';
+import { META_FILE } from '../../../src/core/log/meta.js';
+import { DAMAGED_FILE } from '../../../src/core/log/recovery/salvage.js';
+import { batchBytes } from '../../../src/core/log/segments/batch.js';
+import type { LogOptions } from '../../../src/core/log/types.js';
+import type { SimDisk } from '../../../src/shared/env/sim-disk.js';
 import { named } from './crash.js';
 import {
   contents,

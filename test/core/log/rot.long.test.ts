@@ -1,13 +1,13 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { SimDisk } from '../../src/env/sim-disk.js';
-import { BOOTSTRAP_FILE } from '../../src/log/bootstrap-record.js';
-import { META_FILE } from '../../src/log/meta.js';
-import { batchBytes, readBatchHeader, writeBatchHeader } from '../../src/log/segments/batch.js';
-import { fillPattern, SECTOR } from '../../src/log/segments/sector.js';
-import { encodeSegmentHeader } from '../../src/log/segments/segment.js';
-import { LogError } from '../../src/log/types.js';
-import { crc32c } from '../../src/store/crc32c.js';
-import { seeded } from '../sim/seeded.js';
+import { BOOTSTRAP_FILE } from '../../../src/core/log/bootstrap-record.js';
+import { META_FILE } from '../../../src/core/log/meta.js';
+import { batchBytes, readBatchHeader, writeBatchHeader } from '../../../src/core/log/segments/batch.js';
+import { fillPattern, SECTOR } from '../../../src/core/log/segments/sector.js';
+import { encodeSegmentHeader } from '../../../src/core/log/segments/segment.js';
+import { LogError } from '../../../src/core/log/types.js';
+import { crc32c } from '../../../src/core/store/crc32c.js';
+import type { SimDisk } from '../../../src/shared/env/sim-disk.js';
+import { seeded } from '../../testing/sim/seeded.js';
 import {
   contents,
   entry,

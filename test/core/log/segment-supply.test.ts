@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { type OpenSegment, SegmentSupply } from '../../src/log/segments/segment-supply.js';
-import { crc32c } from '../../src/store/crc32c.js';
+import { type OpenSegment, SegmentSupply } from '../../../src/core/log/segments/segment-supply.js';
+import { crc32c } from '../../../src/core/store/crc32c.js';
 import { FOLDER, settle, simDisk } from './helper.js';
 
 function newSupply(hasSegment: () => boolean): SegmentSupply {

@@ -1,10 +1,10 @@
 import { describe, expect, it, vi } from 'vitest';
-import type { DiskFile } from '../../src/env/env.js';
-import type { SimDisk } from '../../src/env/sim-disk.js';
-import type { Log } from '../../src/log/log.js';
-import { fillPattern } from '../../src/log/segments/sector.js';
-import { BLOCK_BYTES, BLOCK_CONTENT } from '../../src/log/snapshots/snapshot-file.js';
-import { LogError, type NewSnapshot, type SnapshotInfo } from '../../src/log/types.js';
+import type { Log } from '../../../src/core/log/log.js';
+import { fillPattern } from '../../../src/core/log/segments/sector.js';
+import { BLOCK_BYTES, BLOCK_CONTENT } from '../../../src/core/log/snapshots/snapshot-file.js';
+import { LogError, type NewSnapshot, type SnapshotInfo } from '../../../src/core/log/types.js';
+import type { DiskFile } from '../../../src/shared/env/env.js';
+import type { SimDisk } from '../../../src/shared/env/sim-disk.js';
 import {
   contents,
   done,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { spaceOf } from '../../src/log/space/space.js';
+import { spaceOf } from '../../../src/core/log/space/space.js';
 
 const MIB = 1024 ** 2;
 const segmentBytes = 16 * MIB;

@@ -5,11 +5,11 @@
  * the model, has it.
  */
 import { expect } from 'vitest';
-import type { SimDisk } from '../../src/env/sim-disk.js';
-import type { Log } from '../../src/log/log.js';
-import { type BootstrapRecord, LogError, type LogOptions, type VoteState } from '../../src/log/types.js';
-import type { Entry } from '../../src/raft/types.js';
-import { seeded } from '../sim/seeded.js';
+import type { Log } from '../../../src/core/log/log.js';
+import { type BootstrapRecord, LogError, type LogOptions, type VoteState } from '../../../src/core/log/types.js';
+import type { Entry } from '../../../src/core/raft/types.js';
+import type { SimDisk } from '../../../src/shared/env/sim-disk.js';
+import { seeded } from '../../testing/sim/seeded.js';
 import {
   contents,
   done,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { AppendRequest, Message } from '../../src/raft/types.js';
+import type { AppendRequest, Message } from '../../../src/core/raft/types.js';
 import { entriesOf, entry, Host, type HostOptions, members } from './host.js';
 import {
   ack,

@@ -1,6 +1,6 @@
 /**
- * Runs the scripts in test/raft/golden, and compares what happens with what is written there. `GOLDEN=write` writes the
- * files again, for review. story.ts explains the scripts.
+ * Runs the scripts in test/core/raft/golden, and compares what happens with what is written there. `GOLDEN=write`
+ * writes the files again, for review. story.ts explains the scripts.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';

@@ -1,5 +1,5 @@
 /** A host for one core: a log in memory, a disk that completes writes when the test says so, and no network. */
-import { Raft } from '../../src/raft/raft.js';
+import { Raft } from '../../../src/core/raft/raft.js';
 import type {
   Entry,
   HardState,
@@ -11,7 +11,7 @@ import type {
   RaftConfig,
   Ready,
   SnapshotOrder,
-} from '../../src/raft/types.js';
+} from '../../../src/core/raft/types.js';
 
 /** A generator of numbers in [0, 1): mulberry32. */
 export function random(seed: number): () => number {

@@ -1,5 +1,5 @@
 /** Helpers with which tests speak to a core: messages, elections, and a network that loses only what a test wants. */
-import type { Message } from '../../src/raft/types.js';
+import type { Message } from '../../../src/core/raft/types.js';
 import type { Host } from './host.js';
 
 export type Kind<T extends Message['type']> = Extract<Message, { type: T }>;

@@ -3,7 +3,7 @@
  * leaders hand over, compact their logs and send snapshots, and which disks lose the end of a log. safety-checker.ts
  * checks the result.
  */
-import type { Entry, Membership, Message, Ready } from '../../src/raft/types.js';
+import type { Entry, Membership, Message, Ready } from '../../../src/core/raft/types.js';
 import { Host, members, random, type Snapshot, type Watcher } from './host.js';
 import { SafetyChecker } from './safety-checker.js';
 

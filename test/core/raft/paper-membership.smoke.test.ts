@@ -1,6 +1,6 @@
 /** Sentences of Ongaro's dissertation, chapter 4, and of §6 of the paper: how the members of a cluster change. */
 import { describe, expect, test } from 'vitest';
-import type { Membership } from '../../src/raft/types.js';
+import type { Membership } from '../../../src/core/raft/types.js';
 import { entry, Host, members } from './host.js';
 import {
   ack,

@@ -3,7 +3,7 @@
  * one.
  */
 import { describe, expect, test } from 'vitest';
-import type { Entry, Message } from '../../src/raft/types.js';
+import type { Entry, Message } from '../../../src/core/raft/types.js';
 import { entriesOf, entry, Host, members, type Snapshot } from './host.js';
 import { ack, append, elect, exchange, heartbeat, heartbeatResponse, only, settledLeader } from './lab.js';
 

@@ -3,7 +3,7 @@
  * Ongaro's dissertation "Consensus: Bridging Theory and Practice". Each test names its section.
  */
 import { describe, expect, test } from 'vitest';
-import type { Message } from '../../src/raft/types.js';
+import type { Message } from '../../../src/core/raft/types.js';
 import { entriesOf, entry, Host, random } from './host.js';
 import {
   ack,

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { LogView } from '../../src/raft/log-view.js';
-import { afterLeavingJoint, isSingleStep, Memberships, membershipProblem } from '../../src/raft/membership.js';
-import { Progress } from '../../src/raft/progress.js';
-import { Quorum, Voters } from '../../src/raft/quorum.js';
-import type { Entry, LogReader, Membership } from '../../src/raft/types.js';
+import { LogView } from '../../../src/core/raft/log-view.js';
+import { afterLeavingJoint, isSingleStep, Memberships, membershipProblem } from '../../../src/core/raft/membership.js';
+import { Progress } from '../../../src/core/raft/progress.js';
+import { Quorum, Voters } from '../../../src/core/raft/quorum.js';
+import type { Entry, LogReader, Membership } from '../../../src/core/raft/types.js';
 import { entriesOf, entry, members } from './host.js';
 
 const noMembers = (): Memberships => new Memberships(members([]), [], 0);

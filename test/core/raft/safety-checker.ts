@@ -3,8 +3,8 @@
  * whole nodes uses too. It also checks what only these hosts show: that messages agree with the disk, and what §8,
  * the membership changes of §6, snapshots and repairs promise. It shares only the message types with the cores.
  */
-import type { Entry, Membership, Message, Ready } from '../../src/raft/types.js';
-import { type EntryMark, RaftChecker } from '../../tools/sim/check/raft.js';
+import type { Entry, Membership, Message, Ready } from '../../../src/core/raft/types.js';
+import { type EntryMark, RaftChecker } from '../../../tools/sim/check/raft.js';
 import type { Host, Snapshot } from './host.js';
 
 /** What the checker last saw of a host, to check values that never decrease. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sized } from '../support/size.js';
+import { sized } from '../../support/size.js';
 import { Cluster } from './network.js';
 
 type Counts = Cluster['checker']['counts'] & Cluster['faults'];

@@ -13,7 +13,7 @@
  *     lose [1>2 …] · cut 1 · heal 1           loses messages; or all from and to node 1
  *     state                                   the role and the log of each node
  */
-import type { Membership, Message } from '../../src/raft/types.js';
+import type { Membership, Message } from '../../../src/core/raft/types.js';
 import { Host, members } from './host.js';
 
 type Words = readonly string[];

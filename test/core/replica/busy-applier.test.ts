@@ -1,7 +1,7 @@
 /** What a node does beside its applier: it answers reads, and frees old versions. */
 import { expect, it } from 'vitest';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
 
 /** Simulated work takes no time, so no real flood would outlast a read. This store plays one. */
 class FloodedStore extends WasmStore {

@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { putU32 } from '../../src/base/bytes.js';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import type { Proposal, Role } from '../../src/raft/types.js';
-import { Gathering } from '../../src/replica/gathering.js';
-import { GroupCommit } from '../../src/replica/group-commit.js';
-import type { Forward } from '../../src/transport/types.js';
-import { fake } from '../support/fake.js';
+import type { Proposal, Role } from '../../../src/core/raft/types.js';
+import { Gathering } from '../../../src/core/replica/gathering.js';
+import { GroupCommit } from '../../../src/core/replica/group-commit.js';
+import type { Forward } from '../../../src/core/transport/types.js';
+import { putU32 } from '../../../src/shared/base/bytes.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
+import { fake } from '../../support/fake.js';
 
 // These rules hold while gathering pauses. latency.test.ts has the others.
 beforeEach(() => void vi.spyOn(Gathering.prototype, 'holds').mockReturnValue(false));

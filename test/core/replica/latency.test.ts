@@ -1,9 +1,9 @@
 /** Latency in simulated time, with a network's round trip between the nodes and disks that take 1.5 ms. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Gathering } from '../../src/replica/gathering.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { calm } from '../../src/sim/network.js';
-import { versions } from '../../src/store/store.js';
+import { Gathering } from '../../../src/core/replica/gathering.js';
+import { versions } from '../../../src/core/store/store.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { calm } from '../../../src/testing/sim/network.js';
 
 afterEach(() => void vi.restoreAllMocks());
 

@@ -1,7 +1,7 @@
 /** What a node logs about its links: no line that is of no use, and the reason for each loss. */
 import { describe, expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { initialMembers, kinds, three } from '../support/sim-clusters.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { initialMembers, kinds, three } from '../../support/sim-clusters.js';
 
 const told = (node: SimNode): string[] => node.lines.map((line) => line.replace(/^\S+ /, ''));
 const warnings = (node: SimNode): string[] => told(node).filter((line) => line.startsWith('warn'));

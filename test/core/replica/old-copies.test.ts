@@ -1,6 +1,6 @@
-/** A member keeps the acknowledged writes that a majority has lost (src/replica/commit-note.ts). */
+/** A member keeps the acknowledged writes that a majority has lost (src/core/replica/commit-note.ts). */
 import { expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
 
 async function started() {
   const cluster = new SimCluster('old copies', ['wasm', 'wasm', 'wasm']);

@@ -1,17 +1,19 @@
-/** What derives from the table of options. `npx vitest run test/replica/option-table.test.ts -u` rewrites the docs. */
+/**
+ * What derives from the table of options. `npx vitest run test/core/replica/option-table.test.ts -u` rewrites the docs.
+ */
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { addPassedFlags, flagOf, flagRows, flagsOf, formatValue, readFlags } from '../../src/cli/flag.js';
-import { launchOptionTable, type OptionRow, optionTable } from '../../src/config/option-table.js';
+import { addPassedFlags, flagOf, flagRows, flagsOf, formatValue, readFlags } from '../../../src/cli/flag.js';
+import { launchOptionTable, type OptionRow, optionTable } from '../../../src/core/config/option-table.js';
 import {
   apiRows,
   checkEachOption,
   checkOf,
   type EmbeddedOptions,
   flagsToOptionNames,
-} from '../../src/embed/options.js';
-import { read, root } from '../support/sources.js';
+} from '../../../src/node/embed/options.js';
+import { read, root } from '../../support/sources.js';
 
 const code = (text: unknown): string => `\`${text}\``;
 const tableOf = (head: readonly string[], rows: readonly (readonly string[])[]): string =>
@@ -25,7 +27,7 @@ async function expectTable(page: string, table: string): Promise<void> {
   expect(marked.test(read(page)), 'the markers').toBe(true);
   await expect(
     read(page).replace(marked, () => `${table}\n`),
-    `to regenerate ${page}, run: npx vitest run test/replica/option-table.test.ts -u`,
+    `to regenerate ${page}, run: npx vitest run test/core/replica/option-table.test.ts -u`,
   ).toMatchFileSnapshot(join(root, page));
 }
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import { Outbox } from '../../src/replica/outbox.js';
-import type { SealedEntry } from '../../src/store/store.js';
-import { fake } from '../support/fake.js';
+import { Outbox } from '../../../src/core/replica/outbox.js';
+import type { SealedEntry } from '../../../src/core/store/store.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
+import { fake } from '../../support/fake.js';
 
 /** The part of a store that an outbox uses. */
 class Sealer {

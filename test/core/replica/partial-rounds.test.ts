@@ -1,8 +1,8 @@
 /** The leader confirms frequent reads with its quickest followers first. */
 import { expect, it } from 'vitest';
-import type { NodeRuntime } from '../../src/server/main.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { calm } from '../../src/sim/network.js';
+import type { NodeRuntime } from '../../../src/node/server/main.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { calm } from '../../../src/testing/sim/network.js';
 
 const askedRounds = (node: SimNode): number => (node.running as NodeRuntime).replica.meters.askedRounds;
 

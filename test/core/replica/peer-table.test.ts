@@ -1,7 +1,7 @@
 /** Pins the bytes of peer requests and their answers, which members of different releases exchange. */
 import { expect, it, vi } from 'vitest';
-import { Peers } from '../../src/replica/peers/peer-requests.js';
-import { SimCluster } from '../../src/sim/cluster.js';
+import { Peers } from '../../../src/core/replica/peers/peer-requests.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
 
 /** The simulated client splits a command at its spaces. */
 const commands = [
@@ -37,7 +37,7 @@ it('members exchange the same bytes as the last release', async () => {
   const leader = await cluster.leader();
   const client = cluster.client(cluster.nodes.find((node) => node !== leader)!, 'resp');
   await cluster.client(leader, 'resp').ask('SUBSCRIBE c');
-  // The first batch after a subscription is sent twice (src/server/pubsub/relay.ts).
+  // The first batch after a subscription is sent twice (src/node/server/pubsub/relay.ts).
   await client.ask('PUBLISH c first');
   const receive = vi.spyOn(Peers.prototype, 'receive');
   for (const line of commands) {

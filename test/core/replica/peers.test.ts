@@ -1,11 +1,11 @@
 /** Requests between members, around the restart of one of them. */
 
 import { expect, it } from 'vitest';
-import { realRandom } from '../../src/env/real-time.js';
-import { Peers } from '../../src/replica/peers/peer-requests.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import type { PeerMessage, PeerRequest, PeerResponse } from '../../src/transport/types.js';
-import { fake } from '../support/fake.js';
+import { Peers } from '../../../src/core/replica/peers/peer-requests.js';
+import type { PeerMessage, PeerRequest, PeerResponse } from '../../../src/core/transport/types.js';
+import { realRandom } from '../../../src/shared/env/real-time.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { fake } from '../../support/fake.js';
 
 it('PUBLISH does not wait for the timeout while a restarted node is linked in only one direction', async () => {
   const cluster = new SimCluster('back', ['wasm', 'wasm', 'wasm']);

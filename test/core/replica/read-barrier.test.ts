@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { ReadBarrier } from '../../src/replica/read-barrier.js';
-import { fake } from '../support/fake.js';
+import { ReadBarrier } from '../../../src/core/replica/read-barrier.js';
+import { fake } from '../../support/fake.js';
 
 function setUp() {
   const store = {

@@ -1,7 +1,7 @@
 /** Listings that never end, beside commits of a given length. Time is simulated, in steps of one slice. */
 import { expect, it } from 'vitest';
-import { ReadBarrier } from '../../src/replica/read-barrier.js';
-import { fake } from '../support/fake.js';
+import { ReadBarrier } from '../../../src/core/replica/read-barrier.js';
+import { fake } from '../../support/fake.js';
 
 const sliceMs = 0.125;
 

@@ -1,24 +1,24 @@
 /** Three replicas in the simulated world, without the server: no connection of a client, and no command. */
 
 import { expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import { defaultNodeOptions, type NodeOptions } from '../../src/config/options.js';
-import type { Env, Socket } from '../../src/env/env.js';
-import { SimDisk } from '../../src/env/sim-disk.js';
-import type { Log } from '../../src/log/log.js';
-import type { Application } from '../../src/replica/application.js';
-import { openDataDir } from '../../src/replica/data-directory.js';
-import { Links } from '../../src/replica/links.js';
-import { ClusterChoice } from '../../src/replica/membership/cluster-choice.js';
-import { Moves } from '../../src/replica/membership/moves.js';
-import { Roster } from '../../src/replica/membership/roster.js';
-import { Replica } from '../../src/replica/replica.js';
-import { World } from '../../src/sim/world.js';
-import { crc32c } from '../../src/store/crc32c.js';
-import { type Store, StoreEvent, versions } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
+import { defaultNodeOptions, type NodeOptions } from '../../../src/core/config/options.js';
+import type { Log } from '../../../src/core/log/log.js';
+import type { Application } from '../../../src/core/replica/application.js';
+import { openDataDir } from '../../../src/core/replica/data-directory.js';
+import { Links } from '../../../src/core/replica/links.js';
+import { ClusterChoice } from '../../../src/core/replica/membership/cluster-choice.js';
+import { Moves } from '../../../src/core/replica/membership/moves.js';
+import { Roster } from '../../../src/core/replica/membership/roster.js';
+import { Replica } from '../../../src/core/replica/replica.js';
+import { crc32c } from '../../../src/core/store/crc32c.js';
+import { type Store, StoreEvent, versions } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
+import type { Env, Socket } from '../../../src/shared/env/env.js';
+import { SimDisk } from '../../../src/shared/env/sim-disk.js';
+import { World } from '../../../src/testing/sim/world.js';
+import { fake } from '../../support/fake.js';
 import { del, join, u32, u64 } from '../store/payloads.js';
-import { fake } from '../support/fake.js';
 
 const peers = [1, 2, 3].map((id) => ({ id, address: `node${id}:8080` }));
 const nothing = (): void => {};

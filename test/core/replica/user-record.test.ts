@@ -1,6 +1,5 @@
 /** The record of the users, and the rules that change it. */
 import { describe, expect, it } from 'vitest';
-import { EVERY_CATEGORY } from '../../src/protocol/needs.js';
 import {
   formatUsers,
   newUser,
@@ -8,8 +7,9 @@ import {
   permissionsOf,
   type User,
   unrestrictedDefault,
-} from '../../src/replica/users/record.js';
-import { applyRules, describeUser } from '../../src/replica/users/rules.js';
+} from '../../../src/core/replica/users/record.js';
+import { applyRules, describeUser } from '../../../src/core/replica/users/rules.js';
+import { EVERY_CATEGORY } from '../../../src/shared/protocol/needs.js';
 
 const changed = (rules: string): User | string => applyRules(newUser('app'), rules.split(' '));
 

@@ -1,7 +1,7 @@
 /** What happens between the slices of `apply`: reads are answered, and old versions are freed. */
 import { describe, expect, test } from 'vitest';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { dataPayload, del, peer, set } from './payloads.js';
 

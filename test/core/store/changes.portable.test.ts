@@ -1,7 +1,7 @@
 /** CHANGES on one store: what it lists, when it waits, how replies are continued, and what it costs. */
 import { describe, expect, it } from 'vitest';
-import { EntryType, StoreEvent, versions } from '../../src/store/store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { EntryType, StoreEvent, versions } from '../../../src/core/store/store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { dataPayload, peer } from './payloads.js';
 import { wipe } from './steps.js';

@@ -1,15 +1,15 @@
 /** Collections in both stores at once, and what only the kernel has for them: reserved memory and the change feed. */
 import { describe, expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import type { BackupHeader } from '../../src/replica/backup/file.js';
-import { withStateCheck } from '../../src/replica/backup/records.js';
-import { rewrite } from '../../src/replica/restore/rewrite.js';
-import { noPages, pageKey, trashEndKey, trashId, type ValueType } from '../../src/store/collections.js';
-import { onlyDeletes } from '../../src/store/entry-operations.js';
-import { type Effect, effectBytes, RoundWriter } from '../../src/store/rounds.js';
-import { EntryType } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import type { BackupHeader } from '../../../src/core/replica/backup/file.js';
+import { withStateCheck } from '../../../src/core/replica/backup/records.js';
+import { rewrite } from '../../../src/core/replica/restore/rewrite.js';
+import { noPages, pageKey, trashEndKey, trashId, type ValueType } from '../../../src/core/store/collections.js';
+import { onlyDeletes } from '../../../src/core/store/entry-operations.js';
+import { type Effect, effectBytes, RoundWriter } from '../../../src/core/store/rounds.js';
+import { EntryType } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
 import { Dice } from './dice.js';
 import { Harness, spillAll, testOptions } from './harness.js';
 import { Pair } from './pair.js';

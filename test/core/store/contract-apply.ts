@@ -1,7 +1,7 @@
 /** Applying: origins, revisions, malformed entries, state hash, checkpoints, counters, slices, replay, `run`. */
 
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
+import { EntryType } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf, type Harness, testOptions, textOf } from './harness.js';
 import {

@@ -1,6 +1,6 @@
 /** The operations of data version 6: ATOMIC, stamps, guards, ordered sequences and the closing of sessions. */
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
+import { EntryType } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { type Harness, textOf } from './harness.js';
 import {

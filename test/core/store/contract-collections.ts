@@ -1,9 +1,9 @@
 /** Types, pages, splices and trash (docs/internals/formats.md, "Collections"). */
 import { describe, expect, it } from 'vitest';
-import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
-import { noPages, pageKey, trashEndKey, trashId, ValueType } from '../../src/store/collections.js';
-import type { Effect } from '../../src/store/rounds.js';
-import { EntryType } from '../../src/store/store.js';
+import { noPages, pageKey, trashEndKey, trashId, ValueType } from '../../../src/core/store/collections.js';
+import type { Effect } from '../../../src/core/store/rounds.js';
+import { EntryType } from '../../../src/core/store/store.js';
+import { LARGE_VERSION } from '../../../src/shared/protocol/data-versions.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf, type Harness } from './harness.js';
 import { commit, dataPayload, del, peer, persist, referenceState, set, u32 } from './payloads.js';

@@ -1,7 +1,7 @@
 /** Each command outside of transactions: its replies, its errors and their order. */
 import { describe, expect, test } from 'vitest';
-import { commands } from '../../src/protocol/commands.js';
-import { helpLines } from '../../src/protocol/line-commands.js';
+import { commands } from '../../../src/shared/protocol/commands.js';
+import { helpLines } from '../../../src/shared/protocol/line-commands.js';
 import type { MakeHarness } from './contract.js';
 
 /** One connection that sends its lines one after the other. */

@@ -1,6 +1,6 @@
 /** Config entries: what the cluster sets for itself, and how it is read back. */
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
+import { EntryType } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { configPayload, join, referenceSize, u32, u64 } from './payloads.js';
 import { load, take } from './snapshots.js';

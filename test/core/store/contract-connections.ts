@@ -1,6 +1,6 @@
 /** Connections: modes, the order of replies, holding back, and the ends of a connection. */
 import { describe, expect, test } from 'vitest';
-import { StoreEvent } from '../../src/store/store.js';
+import { StoreEvent } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { evalAll, type Harness } from './harness.js';
 

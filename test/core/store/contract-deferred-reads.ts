@@ -3,7 +3,7 @@
  * counted is work and bytes, so these tests do not depend on how fast the machine is.
  */
 import { describe, expect, test } from 'vitest';
-import { StoreEvent } from '../../src/store/store.js';
+import { StoreEvent } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { evalAll, type Harness } from './harness.js';
 

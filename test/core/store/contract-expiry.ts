@@ -1,7 +1,7 @@
 /** Deadlines: what has one, when it is absent, when it is removed, and what transactions see of it. */
 
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
+import { EntryType } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { bytesOf } from './harness.js';

@@ -1,6 +1,6 @@
 /** A transaction with an error writes nothing, and no command runs in place of one whose BEGIN was refused. */
 import { describe, expect, test } from 'vitest';
-import { messages } from '../../src/protocol/commands.js';
+import { messages } from '../../../src/shared/protocol/commands.js';
 import type { MakeHarness } from './contract.js';
 
 const refused = messages.beginRefused;

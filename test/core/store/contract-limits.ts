@@ -1,6 +1,6 @@
 /** Limits: lengths of keys, values, lines and replies, and the replicated limit of memory. */
 import { describe, expect, test } from 'vitest';
-import { MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
+import { MAX_RECORD_BYTES, StoreEvent } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { cas, commit, dataPayload, del, incr, peer, referenceSize, set } from './payloads.js';

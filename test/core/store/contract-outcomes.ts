@@ -1,7 +1,7 @@
 /** Sealing, abandoned entries, gaps and failed reads: the replies of commands that get no result. */
 import { describe, expect, test } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import { type GiveUpReason, StoreEvent } from '../../src/store/store.js';
+import { type GiveUpReason, StoreEvent } from '../../../src/core/store/store.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf } from './harness.js';
 import { dataPayload, peer, set } from './payloads.js';

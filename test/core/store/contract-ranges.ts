@@ -1,6 +1,6 @@
 /** RANGE in a COMMIT: what every store must see of a range that has changed. */
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
+import { EntryType } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf, type Harness, textOf } from './harness.js';
 import {

@@ -1,6 +1,6 @@
 /** The memory limit from data version 7 on: the reserve above it, and trash. */
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
+import { EntryType } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { commit, configPayload, dataPayload, del, joinAll, operation, peer, session, set, u64 } from './payloads.js';

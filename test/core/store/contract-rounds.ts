@@ -1,12 +1,12 @@
 /** Rounds, batches and the executor's reads (docs/internals/formats.md, "Payload of a round"). */
 import { describe, expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import { messages } from '../../src/protocol/commands.js';
-import { ROUND_VERSION } from '../../src/protocol/data-versions.js';
-import { pageKey, trashEndKey, trashId } from '../../src/store/collections.js';
-import { type Effect, EffectCode, firstRevision } from '../../src/store/rounds.js';
-import { Outcome, sessionKey } from '../../src/store/session-record.js';
-import { EntryType, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
+import { pageKey, trashEndKey, trashId } from '../../../src/core/store/collections.js';
+import { type Effect, EffectCode, firstRevision } from '../../../src/core/store/rounds.js';
+import { Outcome, sessionKey } from '../../../src/core/store/session-record.js';
+import { EntryType, MAX_RECORD_BYTES, StoreEvent } from '../../../src/core/store/store.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
+import { messages } from '../../../src/shared/protocol/commands.js';
+import { ROUND_VERSION } from '../../../src/shared/protocol/data-versions.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { join, operation, u32, u64 } from './payloads.js';

@@ -1,8 +1,8 @@
 /** Sessions: a command with a sequence happens once however often it is sent, and is answered the same each time. */
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { EntryType } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import type { MakeHarness } from './contract.js';
 import { Harness, testOptions, textOf } from './harness.js';
 import {

@@ -1,9 +1,9 @@
 /** Snapshots: written from a pinned revision while writes go on, and loaded into an empty or a running store. */
 import { describe, expect, test } from 'vitest';
-import { loadFailures, type SnapshotState } from '../../src/store/snapshot.js';
-import { EntryType, type Store, StoreEvent } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { loadFailures, type SnapshotState } from '../../../src/core/store/snapshot.js';
+import { EntryType, type Store, StoreEvent } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf, evalAll, Harness, testOptions, textOf } from './harness.js';
 import {

@@ -1,6 +1,6 @@
 /** Steps: what each condition, effect and outcome does, which entries are malformed, and what an entry may carry. */
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
+import { EntryType } from '../../../src/core/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { textOf } from './harness.js';

@@ -3,7 +3,7 @@
  * every store, so a difference between two of them cannot hide.
  */
 import { describe } from 'vitest';
-import type { Store, StoreOptions } from '../../src/store/store.js';
+import type { Store, StoreOptions } from '../../../src/core/store/store.js';
 import { applyContract } from './contract-apply.js';
 import { atomicContract } from './contract-atomic.js';
 import { collectionContract } from './contract-collections.js';

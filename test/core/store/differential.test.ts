@@ -3,9 +3,9 @@
  * that one alone, DIFFERENTIAL_OPS sets the number of random calls in all (the default takes some ten seconds).
  */
 import { describe, expect, test } from 'vitest';
-import { EntryType, type GiveUpReason, type StoreLimits, type StoreOptions } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { EntryType, type GiveUpReason, type StoreLimits, type StoreOptions } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Dice } from './dice.js';
 import { spillAll, testOptions } from './harness.js';
 import { Pair } from './pair.js';

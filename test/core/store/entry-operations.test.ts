@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import { onlyDeletes } from '../../src/store/entry-operations.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
+import { onlyDeletes } from '../../../src/core/store/entry-operations.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
 import { commit, dataPayload, del, peer, set } from './payloads.js';
 import { atomic, guarded, step } from './steps.js';
 

@@ -5,7 +5,7 @@
  *
  * Bytes are written as strings of latin1 characters throughout: one character is one byte.
  */
-import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../src/log/record.js';
+import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/core/log/record.js';
 import {
   EntryType,
   type Protocol,
@@ -13,7 +13,7 @@ import {
   type Store,
   StoreEvent,
   type StoreSink,
-} from '../../src/store/store.js';
+} from '../../../src/core/store/store.js';
 
 export interface HarnessEvent {
   readonly kind: StoreEvent;

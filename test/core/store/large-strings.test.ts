@@ -1,16 +1,16 @@
 /** What the stores themselves make of large strings: reads, steps, transactions, listings and changes. */
 import { describe, expect, it } from 'vitest';
-import { maxLimits } from '../../src/commands/limits.js';
-import { effectsOf } from '../../src/executor/effects.js';
-import { runRequest } from '../../src/executor/run-request.js';
-import { Budget } from '../../src/lua/budget.js';
-import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
-import { respRequest } from '../../src/protocol/resp-client.js';
-import type { Effect } from '../../src/store/rounds.js';
-import { defaultLimits, type Store } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { keyspaceOver } from '../support/keyspace.js';
+import type { Effect } from '../../../src/core/store/rounds.js';
+import { defaultLimits, type Store } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { maxLimits } from '../../../src/execution/commands/limits.js';
+import { effectsOf } from '../../../src/execution/executor/effects.js';
+import { runRequest } from '../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../src/execution/lua/budget.js';
+import { LARGE_VERSION } from '../../../src/shared/protocol/data-versions.js';
+import { respRequest } from '../../../src/shared/protocol/resp-client.js';
+import { keyspaceOver } from '../../support/keyspace.js';
 import { evalAll, Harness, testOptions } from './harness.js';
 import { atVersion, play } from './rounds.js';
 

@@ -1,9 +1,9 @@
 /** Listings: KEYS, COUNT with a prefix, and RANGE, which the kernel reads from its index of keys. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodePage, type Page } from '../../src/client/strings.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { decodePage, type Page } from '../../../src/client/strings.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { atVersion } from './rounds.js';
 

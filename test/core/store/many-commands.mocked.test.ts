@@ -1,10 +1,10 @@
 /** The kernel with a full table of Redis commands, in which the real ones come last. */
 import { expect, test, vi } from 'vitest';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { atVersion } from './rounds.js';
 
-vi.mock(import('../../src/protocol/redis-commands.js'), async (importOriginal) => {
+vi.mock(import('../../../src/shared/protocol/redis-commands.js'), async (importOriginal) => {
   const original = await importOriginal();
   const { redisCommands, redisRows } = original;
   const letters = (n: number) => String(n).replace(/\d/g, (digit) => 'abcdefghij'[Number(digit)]!);
@@ -16,7 +16,7 @@ vi.mock(import('../../src/protocol/redis-commands.js'), async (importOriginal) =
 });
 
 test('finds and counts each command of a table of 1,024', async () => {
-  const { redisCommands } = await import('../../src/protocol/redis-commands.js');
+  const { redisCommands } = await import('../../../src/shared/protocol/redis-commands.js');
   const store = new WasmStore(testOptions());
   const h = atVersion(new Harness(store));
   const c = h.open('resp');

@@ -2,9 +2,15 @@
  * Two stores that are driven with the same calls, and compared after each: replies, events, sealed bytes, and at rest
  * contents, hashes and counters. The first difference throws, with the calls that led to it.
  */
-import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../src/log/record.js';
-import type { SnapshotState } from '../../src/store/snapshot.js';
-import { EntryType, type GiveUpReason, type SealedEntry, type Store, StoreEvent } from '../../src/store/store.js';
+import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/core/log/record.js';
+import type { SnapshotState } from '../../../src/core/store/snapshot.js';
+import {
+  EntryType,
+  type GiveUpReason,
+  type SealedEntry,
+  type Store,
+  StoreEvent,
+} from '../../../src/core/store/store.js';
 import { bytesOf, evalAll, textOf } from './harness.js';
 import { dump, load, recordsIn, type Taken } from './snapshots.js';
 

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { expect, it, onTestFinished } from 'vitest';
-import { PinnedReader } from '../../src/store/pinned.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { PinnedReader } from '../../../src/core/store/pinned.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { testOptions } from './harness.js';
 import { del, join, joinAll, set, setFor } from './payloads.js';
 import { load, take } from './snapshots.js';
@@ -52,7 +52,7 @@ it.each(['embedded', 'standalone'])('a state pinned right after a snapshot load 
 it('a pinned state stays the same for another thread while later versions are written and freed', async () => {
   const store = newStore();
   const slot = store.newReaderSlot();
-  const worker = new Worker(new URL('../support/pinned-thread.mjs', import.meta.url));
+  const worker = new Worker(new URL('../../support/pinned-thread.mjs', import.meta.url));
   onTestFinished(async () => void (await worker.terminate()));
   const names = Array.from({ length: 40 }, (_, i) => `key${i}`);
   const values = new Map<string, string>();

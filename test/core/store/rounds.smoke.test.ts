@@ -1,12 +1,19 @@
 /** What the leader makes of a round, and that both stores make the same of any, however it is damaged. */
 import { expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import { ROUND_VERSION } from '../../src/protocol/data-versions.js';
-import { onlyDeletes } from '../../src/store/entry-operations.js';
-import { type Effect, isRound, MAX_ROUND_BATCHES, onlyFrees, RoundWriter, readRound } from '../../src/store/rounds.js';
-import { EntryType, MAX_RECORD_BYTES } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { onlyDeletes } from '../../../src/core/store/entry-operations.js';
+import {
+  type Effect,
+  isRound,
+  MAX_ROUND_BATCHES,
+  onlyFrees,
+  RoundWriter,
+  readRound,
+} from '../../../src/core/store/rounds.js';
+import { EntryType, MAX_RECORD_BYTES } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
+import { ROUND_VERSION } from '../../../src/shared/protocol/data-versions.js';
 import { Dice } from './dice.js';
 import { Harness, testOptions } from './harness.js';
 import { atVersion, foreign, play, put, remove, retime, roundOf } from './rounds.js';

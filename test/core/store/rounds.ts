@@ -1,10 +1,10 @@
 /** Rounds for tests of stores. */
 
-import { NEWEST_VERSION } from '../../src/protocol/data-versions.js';
-import { ValueType } from '../../src/store/collections.js';
-import { originBytes } from '../../src/store/origins.js';
-import { type Effect, RoundWriter } from '../../src/store/rounds.js';
-import { type Batch, EntryType } from '../../src/store/store.js';
+import { ValueType } from '../../../src/core/store/collections.js';
+import { originBytes } from '../../../src/core/store/origins.js';
+import { type Effect, RoundWriter } from '../../../src/core/store/rounds.js';
+import { type Batch, EntryType } from '../../../src/core/store/store.js';
+import { NEWEST_VERSION } from '../../../src/shared/protocol/data-versions.js';
 import type { Harness } from './harness.js';
 import { configPayload, u64 } from './payloads.js';
 

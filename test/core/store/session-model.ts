@@ -2,9 +2,9 @@
  * Session records as release 0.7 reads and writes them: each function parses and encodes a whole record. This is the
  * reference for `SessionRecord`, so it must not follow changes of the source.
  */
-import { Outcome, PlainOutcome, plainOutcomeNames, type StoredReply } from '../../src/store/session-record.js';
-import { defaultLimits, type Sequenced } from '../../src/store/store.js';
-import { Texts } from '../../src/store/texts.js';
+import { Outcome, PlainOutcome, plainOutcomeNames, type StoredReply } from '../../../src/core/store/session-record.js';
+import { defaultLimits, type Sequenced } from '../../../src/core/store/store.js';
+import { Texts } from '../../../src/core/store/texts.js';
 
 const MAX_KEPT_REPLY = 1_024;
 const SHORT_REPLY = 63;

@@ -8,7 +8,7 @@ import {
   replyWithoutExecuting,
   SessionRecord,
   sessionKey,
-} from '../../src/store/session-record.js';
+} from '../../../src/core/store/session-record.js';
 import * as model from './session-model.js';
 
 const mostly = <T>(usual: fc.Arbitrary<T>, rare: fc.Arbitrary<T>, weight: number) =>

@@ -3,8 +3,8 @@
  * (assembly/front/input/ingest.ts).
  */
 import { expect, test } from 'vitest';
-import type { Protocol } from '../../src/store/store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import type { Protocol } from '../../../src/core/store/store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 
 test.each<[Protocol, string, string]>([

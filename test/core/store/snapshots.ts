@@ -1,6 +1,6 @@
 /** Snapshots in tests: taking one whole, reading its chunks a second way, loading one. */
-import type { LoadFailure, SnapshotState } from '../../src/store/snapshot.js';
-import type { Store } from '../../src/store/store.js';
+import type { LoadFailure, SnapshotState } from '../../../src/core/store/snapshot.js';
+import type { Store } from '../../../src/core/store/store.js';
 import { type ReferenceRecord, referenceSize } from './payloads.js';
 
 export interface Taken {

@@ -3,9 +3,9 @@
  * STEPS_BATCHES sets the number of batches in all.
  */
 import { describe, expect, test } from 'vitest';
-import { EntryType, originKey } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { EntryType, originKey } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Dice } from './dice.js';
 import { Harness, spillAll, testOptions, textOf } from './harness.js';
 import { Pair } from './pair.js';

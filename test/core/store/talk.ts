@@ -1,5 +1,5 @@
-import { EntryType } from '../../src/store/store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { EntryType } from '../../../src/core/store/store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { atVersion } from './rounds.js';
 

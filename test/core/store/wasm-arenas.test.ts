@@ -1,9 +1,9 @@
 /** A store whose data exceeds its heap, which has a hard limit of 26 MiB here. The twin gives the expected state. */
 import { describe, expect, test } from 'vitest';
-import type { ArenaOptions } from '../../src/kernel/arenas.js';
-import { EntryType, type Store } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import type { ArenaOptions } from '../../../src/core/kernel/arenas.js';
+import { EntryType, type Store } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Dice } from './dice.js';
 import { Harness, testOptions } from './harness.js';
 import { commit, dataPayload, del, joinAll, peer, set, setFor } from './payloads.js';

@@ -1,10 +1,10 @@
 /** The commands on which the client of `connect` builds: what they reply, and what they leave in the store. */
 
 import { describe, expect, test } from 'vitest';
-import { onlyDeletes } from '../../src/store/entry-operations.js';
-import { EntryType, type StoreLimits } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { onlyDeletes } from '../../../src/core/store/entry-operations.js';
+import { EntryType, type StoreLimits } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { configPayload, u64 } from './payloads.js';
 import { Talk } from './talk.js';

@@ -1,7 +1,7 @@
 /** The commands and options that only the kernel has. It encodes them as steps (assembly/front/steps.ts). */
 import { describe, expect, test } from 'vitest';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { Talk } from './talk.js';
 

@@ -1,6 +1,6 @@
 /** More input than the kernel has memory for clients: takes more than a gigabyte, so not for every commit. */
 import { expect, test } from 'vitest';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 
 test('clients cannot take all memory: input and commands are refused, and the store continues', () => {

@@ -1,10 +1,10 @@
 /** Several fronts on one state, in one thread: what a node will do with a thread for each front. */
 import { describe, expect, test } from 'vitest';
-import { writeRecordHeader } from '../../src/log/record.js';
-import { EntryType, type SealedEntry, StoreEvent, type StoreSink } from '../../src/store/store.js';
-import type { WasmFront } from '../../src/store/wasm-front.js';
-import { WasmState } from '../../src/store/wasm-state.js';
-import { checkedLimits } from '../../src/store/wasm-store.js';
+import { writeRecordHeader } from '../../../src/core/log/record.js';
+import { EntryType, type SealedEntry, StoreEvent, type StoreSink } from '../../../src/core/store/store.js';
+import type { WasmFront } from '../../../src/core/store/wasm-front.js';
+import { WasmState } from '../../../src/core/store/wasm-state.js';
+import { checkedLimits } from '../../../src/core/store/wasm-store.js';
 import { bytesOf, testOptions, textOf } from './harness.js';
 
 const builds = ['debug', 'release'] as const;

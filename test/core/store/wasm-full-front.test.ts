@@ -1,6 +1,6 @@
 /** Idle clients hold all memory of a front. Other commands get an error, and are not retried without end. */
 import { describe, expect, test } from 'vitest';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { atVersion } from './rounds.js';
 

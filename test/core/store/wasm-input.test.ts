@@ -1,8 +1,8 @@
 /** How the kernel takes input in: cut anywhere, hostile, long, and much of it. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { cpuMs, minRatio } from '../support/windows.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { cpuMs, minRatio } from '../../support/windows.js';
 import { bytesOf, Harness, testOptions } from './harness.js';
 import { atVersion } from './rounds.js';
 

@@ -1,7 +1,7 @@
 /** The classes of a front against the places that the address map (assembly/layout.ts) and the host give them. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { loadKernel } from '../../src/kernel/kernel.js';
+import { loadKernel } from '../../../src/core/kernel/kernel.js';
 
 const kernel = loadKernel({ seed: new Uint8Array(16), build: 'test-release' });
 
@@ -31,7 +31,7 @@ test.each([
 const offset = /(?<!OWN \+ |@at\(|\(\) - )\bF_[A-Z_]+(?<!_SIZE)\b/;
 
 test('a front addresses its state relative to its region, never at a fixed address', () => {
-  const folder = new URL('../../assembly/front/', import.meta.url);
+  const folder = new URL('../../../assembly/front/', import.meta.url);
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'));
   expect(files.length).toBeGreaterThan(20);
   for (const file of files) {

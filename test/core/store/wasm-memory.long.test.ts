@@ -1,8 +1,8 @@
 /** What the kernel holds for clients, what it gives back, and how long its calls may take. */
 import { describe, expect, test } from 'vitest';
-import { StoreEvent, type StoreSink } from '../../src/store/store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { cpuMs, minRatio } from '../support/windows.js';
+import { StoreEvent, type StoreSink } from '../../../src/core/store/store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { cpuMs, minRatio } from '../../support/windows.js';
 import { bytesOf, evalAll, Harness, testOptions, textOf } from './harness.js';
 
 const builds = ['debug', 'release'] as const;

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { HEADER_BYTES } from '../../src/base/format.js';
-import { writeRecordHeader } from '../../src/log/record.js';
-import { EntryType } from '../../src/store/store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { writeRecordHeader } from '../../../src/core/log/record.js';
+import { EntryType } from '../../../src/core/store/store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { HEADER_BYTES } from '../../../src/shared/base/format.js';
 import { Harness, testOptions } from './harness.js';
 import { dataPayload, peer, set } from './payloads.js';
 

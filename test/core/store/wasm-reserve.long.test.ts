@@ -4,9 +4,9 @@
  * memory.
  */
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { EntryType } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Dice } from './dice.js';
 import { Harness, testOptions } from './harness.js';
 import { Pair } from './pair.js';

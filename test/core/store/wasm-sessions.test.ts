@@ -1,7 +1,7 @@
 /** The kernel appends to a session's record without searching it (`Hint` in assembly/apply/operations/answers.ts). */
 import { expect, test } from 'vitest';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { dataPayload, incr, peer, seq, session, set } from './payloads.js';
 import { atVersion, play } from './rounds.js';

@@ -1,12 +1,12 @@
 /** No size that a client chooses ends a node: replies far beyond their limit, and long replies on a full heap. */
 import { describe, expect, test } from 'vitest';
-import { maxLimits } from '../../src/commands/limits.js';
-import { effectsOf } from '../../src/executor/effects.js';
-import { runRequest } from '../../src/executor/run-request.js';
-import { Budget } from '../../src/lua/budget.js';
-import { respRequest } from '../../src/protocol/resp-client.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { keyspaceOver } from '../support/keyspace.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { maxLimits } from '../../../src/execution/commands/limits.js';
+import { effectsOf } from '../../../src/execution/executor/effects.js';
+import { runRequest } from '../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../src/execution/lua/budget.js';
+import { respRequest } from '../../../src/shared/protocol/resp-client.js';
+import { keyspaceOver } from '../../support/keyspace.js';
 import { Harness, testOptions } from './harness.js';
 import { atVersion, play } from './rounds.js';
 

@@ -1,6 +1,6 @@
 /** Clients at the soft limit of the heap, which a node derives from the memory of its process. */
 import { expect, test } from 'vitest';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 
 const MIB = 1024 ** 2;

@@ -4,12 +4,12 @@
  */
 
 import { describe, expect, test } from 'vitest';
-import { respRequest } from '../../src/protocol/resp-client.js';
-import { PinnedReader } from '../../src/store/pinned.js';
-import type { Effect } from '../../src/store/rounds.js';
-import { EntryType, type Store } from '../../src/store/store.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { PinnedReader } from '../../../src/core/store/pinned.js';
+import type { Effect } from '../../../src/core/store/rounds.js';
+import { EntryType, type Store } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { respRequest } from '../../../src/shared/protocol/resp-client.js';
 import { Harness, testOptions } from './harness.js';
 import { commit, dataPayload, del, join, joinAll, peer, persist, session, set, setFor } from './payloads.js';
 import { atVersion, chainOf, head, play, put, remove, roundOf } from './rounds.js';

@@ -1,11 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { Condition, DeadlineCondition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../../src/base/format.js';
-import { commands, messageNames, messages, usageError } from '../../src/protocol/commands.js';
-import { helpLines } from '../../src/protocol/line-commands.js';
-import { redisCommands } from '../../src/protocol/redis-commands.js';
-import { FIRST_RESP_MESSAGE, respMessageNames } from '../../src/protocol/resp.js';
-import { defaultLimits } from '../../src/store/store.js';
+import { defaultLimits } from '../../../src/core/store/store.js';
 import {
   BLOB_MAGIC,
   BlobOffset,
@@ -13,7 +8,20 @@ import {
   insertLimits,
   MESSAGE_BYTES,
   textBlob,
-} from '../../src/store/text-blob.js';
+} from '../../../src/core/store/text-blob.js';
+import {
+  Condition,
+  DeadlineCondition,
+  DeadlineEffect,
+  Effect,
+  Op,
+  OpFlag,
+  Outcome,
+} from '../../../src/shared/base/format.js';
+import { commands, messageNames, messages, usageError } from '../../../src/shared/protocol/commands.js';
+import { helpLines } from '../../../src/shared/protocol/line-commands.js';
+import { redisCommands } from '../../../src/shared/protocol/redis-commands.js';
+import { FIRST_RESP_MESSAGE, respMessageNames } from '../../../src/shared/protocol/resp.js';
 
 const blob = Buffer.from(textBlob(defaultLimits));
 
@@ -25,14 +33,14 @@ function textAt(at: number): string {
 
 /** Constants `PREFIX_NAME` of a file of the kernel's. */
 function constantsOf(file: string, prefix: string): Map<string, number> {
-  const source = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
+  const source = readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8');
   const pattern = new RegExp(`^export const ${prefix}_(\\w+): u32 = (\\d+);$`, 'gm');
   return new Map([...source.matchAll(pattern)].map((match) => [match[1]!, Number(match[2])]));
 }
 
 /** The constants of a namespace that the build generates. */
 function generated(module: string, namespace: string): [string, number][] {
-  const source = readFileSync(new URL(`../../build/numbers/${module}.ts`, import.meta.url), 'utf8');
+  const source = readFileSync(new URL(`../../../build/numbers/${module}.ts`, import.meta.url), 'utf8');
   const body = new RegExp(`^export namespace ${namespace} \\{([^}]+)\\}`, 'm').exec(source)![1]!;
   return [...body.matchAll(/export const (\w+): u32 = (\d+);/g)].map((match) => [match[1]!, Number(match[2])]);
 }
@@ -103,7 +111,7 @@ describe('constants of the kernel', () => {
   });
 
   test('connection event numbers match StoreEvent', async () => {
-    const { StoreEvent } = await import('../../src/store/store.js');
+    const { StoreEvent } = await import('../../../src/core/store/store.js');
     const ofEntries: number[] = [StoreEvent.applied, StoreEvent.gap, StoreEvent.round];
     const expected = Object.entries(StoreEvent)
       .filter(([, value]) => !ofEntries.includes(value))

@@ -1,6 +1,6 @@
 /** Open transactions in a heap that is short of memory. */
 import { describe, expect, test } from 'vitest';
-import { withSteps } from '../redis/harness.js';
+import { withSteps } from '../../redis/harness.js';
 import type { Harness } from './harness.js';
 import { load, take } from './snapshots.js';
 

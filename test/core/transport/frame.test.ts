@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { encodeHello } from '../../src/transport/codec.js';
-import { ControlError, encodeControl, type Field } from '../../src/transport/control.js';
+import { encodeHello } from '../../../src/core/transport/codec.js';
+import { ControlError, encodeControl, type Field } from '../../../src/core/transport/control.js';
 import {
   FRAME_HEADER_BYTES,
   FrameError,
@@ -14,10 +14,10 @@ import {
   greeting,
   MAX_BODY_BYTES,
   PROTOCOL_VERSION,
-} from '../../src/transport/frame.js';
-import { SendQueue } from '../../src/transport/queue.js';
-import { encodeRefusal, refuse } from '../../src/transport/refusal.js';
-import type { PeerMessage } from '../../src/transport/types.js';
+} from '../../../src/core/transport/frame.js';
+import { SendQueue } from '../../../src/core/transport/queue.js';
+import { encodeRefusal, refuse } from '../../../src/core/transport/refusal.js';
+import type { PeerMessage } from '../../../src/core/transport/types.js';
 import { plainCrc32c } from '../log/crc32c.js';
 import { drawing } from '../log/drawing.js';
 import {
@@ -74,7 +74,7 @@ const receive = (...frames: Uint8Array[]) => new Receiver(greeting()).push(Buffe
 
 describe('a frame', () => {
   it('has the layout documented in the source', () => {
-    const source = readFileSync('src/transport/frame.ts', 'utf8');
+    const source = readFileSync('src/core/transport/frame.ts', 'utf8');
     const rows = drawing(source, 'raw bytes of the whole message');
     expect(rows.map((row) => row.offset)).toEqual([...Object.values(FrameOffset), FRAME_HEADER_BYTES]);
     for (const [at, row] of rows.slice(0, -1).entries()) expect(row.offset + row.bytes).toBe(rows[at + 1]!.offset);

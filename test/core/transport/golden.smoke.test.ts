@@ -1,14 +1,14 @@
 /**
  * The bytes of control parts. During an upgrade, members with an older version read and write them. If a test here
- * fails, those members would not understand this program. Fields may be added at the end (src/transport/codec.ts),
+ * fails, those members would not understand this program. Fields may be added at the end (src/core/transport/codec.ts),
  * never changed.
  */
 import { describe, expect, it } from 'vitest';
-import { encodeHello, packMessage } from '../../src/transport/codec.js';
-import { encodeControl, type Field, Fields } from '../../src/transport/control.js';
-import { FrameFlag, FrameKind, FrameWriter, greeting } from '../../src/transport/frame.js';
-import { encodeRefusal, readRefusal, refuse, refuseForNow } from '../../src/transport/refusal.js';
-import type { PeerMessage } from '../../src/transport/types.js';
+import { encodeHello, packMessage } from '../../../src/core/transport/codec.js';
+import { encodeControl, type Field, Fields } from '../../../src/core/transport/control.js';
+import { FrameFlag, FrameKind, FrameWriter, greeting } from '../../../src/core/transport/frame.js';
+import { encodeRefusal, readRefusal, refuse, refuseForNow } from '../../../src/core/transport/refusal.js';
+import type { PeerMessage } from '../../../src/core/transport/types.js';
 import { plainCrc32c } from '../log/crc32c.js';
 import { allMessages, helloOf, identity, Receiver, texts, writtenBy } from './support.js';
 

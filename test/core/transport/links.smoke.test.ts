@@ -1,13 +1,13 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Disk, Env, Socket } from '../../src/env/env.js';
-import { parseAddress } from '../../src/protocol/address.js';
-import { calm } from '../../src/sim/network.js';
-import { type SimHost, World } from '../../src/sim/world.js';
-import { encodeHello } from '../../src/transport/codec.js';
-import { FrameFlag, FrameKind, FrameWriter, greeting } from '../../src/transport/frame.js';
-import { type Refusal, refuse, refuseForNow } from '../../src/transport/refusal.js';
-import { createTransport } from '../../src/transport/transport.js';
-import type { Hello, PeerMessage, Transport, TransportHandlers } from '../../src/transport/types.js';
+import { encodeHello } from '../../../src/core/transport/codec.js';
+import { FrameFlag, FrameKind, FrameWriter, greeting } from '../../../src/core/transport/frame.js';
+import { type Refusal, refuse, refuseForNow } from '../../../src/core/transport/refusal.js';
+import { createTransport } from '../../../src/core/transport/transport.js';
+import type { Hello, PeerMessage, Transport, TransportHandlers } from '../../../src/core/transport/types.js';
+import type { Disk, Env, Socket } from '../../../src/shared/env/env.js';
+import { parseAddress } from '../../../src/shared/protocol/address.js';
+import { calm } from '../../../src/testing/sim/network.js';
+import { type SimHost, World } from '../../../src/testing/sim/world.js';
 import { plainCrc32c } from '../log/crc32c.js';
 import { append, forward, helloOf, texts, writtenBy } from './support.js';
 

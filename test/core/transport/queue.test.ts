@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { Heartbeat } from '../../src/raft/types.js';
-import { FRAME_HEADER_BYTES, greeting } from '../../src/transport/frame.js';
-import { SendQueue } from '../../src/transport/queue.js';
-import type { PeerMessage } from '../../src/transport/types.js';
+import type { Heartbeat } from '../../../src/core/raft/types.js';
+import { FRAME_HEADER_BYTES, greeting } from '../../../src/core/transport/frame.js';
+import { SendQueue } from '../../../src/core/transport/queue.js';
+import type { PeerMessage } from '../../../src/core/transport/types.js';
 import { plainCrc32c } from '../log/crc32c.js';
 import { append, chunk, forward, MemorySocket, offer, Receiver, texts } from './support.js';
 

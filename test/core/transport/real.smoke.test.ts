@@ -1,9 +1,9 @@
 import { afterEach, expect, it } from 'vitest';
-import type { Listener } from '../../src/env/env.js';
-import { realNetwork } from '../../src/env/real-network.js';
-import { realClock, realRandom, realTimers } from '../../src/env/real-time.js';
-import { createTransport } from '../../src/transport/transport.js';
-import type { PeerMessage, Transport } from '../../src/transport/types.js';
+import { createTransport } from '../../../src/core/transport/transport.js';
+import type { PeerMessage, Transport } from '../../../src/core/transport/types.js';
+import type { Listener } from '../../../src/shared/env/env.js';
+import { realNetwork } from '../../../src/shared/env/real-network.js';
+import { realClock, realRandom, realTimers } from '../../../src/shared/env/real-time.js';
 import { plainCrc32c } from '../log/crc32c.js';
 import { forward, helloOf, texts } from './support.js';
 

@@ -1,10 +1,11 @@
 /** Messages, records and a link in memory, for the tests of the transport. */
-import type { Socket, SocketHandlers } from '../../src/env/env.js';
-import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../src/log/record.js';
-import type { Entry } from '../../src/raft/types.js';
-import { MessageReader } from '../../src/transport/codec.js';
-import { FrameKind, FrameReader, type FrameWriter } from '../../src/transport/frame.js';
-import type { Hello, PeerMessage } from '../../src/transport/types.js';
+
+import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/core/log/record.js';
+import type { Entry } from '../../../src/core/raft/types.js';
+import { MessageReader } from '../../../src/core/transport/codec.js';
+import { FrameKind, FrameReader, type FrameWriter } from '../../../src/core/transport/frame.js';
+import type { Hello, PeerMessage } from '../../../src/core/transport/types.js';
+import type { Socket, SocketHandlers } from '../../../src/shared/env/env.js';
 import { plainCrc32c } from '../log/crc32c.js';
 
 export const identity = (byte: number): Uint8Array => new Uint8Array(16).fill(byte);

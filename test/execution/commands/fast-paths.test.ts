@@ -1,11 +1,11 @@
 /** Commands that work on many elements at a time, against the same work done one element at a time. */
 import { describe, expect, it } from 'vitest';
-import { Contents, emptyHead } from '../../src/commands/collections/collection.js';
-import { callCommand } from '../../src/commands/commands.js';
-import type { Keyspace } from '../../src/commands/keyspace.js';
-import { Elements } from '../../src/commands/replies/reply.js';
-import { SeededRandom } from '../../src/sim/random.js';
-import { keyspaceOver } from '../support/keyspace.js';
+import { Contents, emptyHead } from '../../../src/execution/commands/collections/collection.js';
+import { callCommand } from '../../../src/execution/commands/commands.js';
+import type { Keyspace } from '../../../src/execution/commands/keyspace.js';
+import { Elements } from '../../../src/execution/commands/replies/reply.js';
+import { SeededRandom } from '../../../src/testing/sim/random.js';
+import { keyspaceOver } from '../../support/keyspace.js';
 
 const call = (keyspace: Keyspace, ...words: readonly (string | number)[]) => callCommand(keyspace, words.map(String));
 const series = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));

@@ -1,10 +1,10 @@
 /** Glob patterns: what they match, and that the work is linear. */
 import { expect, it } from 'vitest';
-import { compileGlob, type Glob } from '../../src/commands/listing/glob.js';
-import { Failure } from '../../src/commands/replies/reply.js';
-import { Matcher } from '../../src/executor/listing/matcher.js';
-import { SeededRandom } from '../../src/sim/random.js';
-import { bytesIn } from '../support/bytes-in.js';
+import { compileGlob, type Glob } from '../../../src/execution/commands/listing/glob.js';
+import { Failure } from '../../../src/execution/commands/replies/reply.js';
+import { Matcher } from '../../../src/execution/executor/listing/matcher.js';
+import { SeededRandom } from '../../../src/testing/sim/random.js';
+import { bytesIn } from '../../support/bytes-in.js';
 
 const compiled = (pattern: string) => compileGlob(pattern) as Glob;
 

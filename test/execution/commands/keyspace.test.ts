@@ -1,13 +1,13 @@
 /** Requests that share a round: what each one sees, what it reports as its changes, and its limits. */
 
 import { describe, expect, it } from 'vitest';
-import type { Keyspace } from '../../src/commands/keyspace.js';
-import { encode } from '../../src/commands/replies/reply.js';
-import { type Outcome, type Program, type Request, runRequest } from '../../src/executor/run-request.js';
-import { Budget } from '../../src/lua/budget.js';
-import { logicalSize } from '../../src/store/store.js';
-import { Dice } from '../store/dice.js';
-import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
+import { logicalSize } from '../../../src/core/store/store.js';
+import type { Keyspace } from '../../../src/execution/commands/keyspace.js';
+import { encode } from '../../../src/execution/commands/replies/reply.js';
+import { type Outcome, type Program, type Request, runRequest } from '../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../src/execution/lua/budget.js';
+import { Dice } from '../../core/store/dice.js';
+import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../../support/keyspace.js';
 
 /** A thread's budget. Only on a thread does a script have enough steps to reach most limits. */
 const longBudget = () => new Budget(1e9, { depth: 200, mayContinue: () => true });

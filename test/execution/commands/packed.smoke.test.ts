@@ -1,7 +1,7 @@
 /** Packed replies travel between members of different releases, and are in their logs. */
 import { expect, it } from 'vitest';
-import { pack, unpack } from '../../src/commands/replies/packed.js';
-import { Failure, ScriptFailure } from '../../src/commands/replies/reply.js';
+import { pack, unpack } from '../../../src/execution/commands/replies/packed.js';
+import { Failure, ScriptFailure } from '../../../src/execution/commands/replies/reply.js';
 
 it('keeps the reply kind numbers that released versions use', () => {
   const released = [

@@ -1,11 +1,11 @@
 /** The work of RANDOMKEY in scripts, on the store's index and without one, as on a thread. */
 import { beforeAll, describe, expect, it, vi } from 'vitest';
-import type { Source } from '../../src/commands/keyspace.js';
-import { runRequest } from '../../src/executor/run-request.js';
-import { Budget } from '../../src/lua/budget.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { testOptions } from '../store/harness.js';
-import { scriptOf } from '../support/keyspace.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import type { Source } from '../../../src/execution/commands/keyspace.js';
+import { runRequest } from '../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../src/execution/lua/budget.js';
+import { testOptions } from '../../core/store/harness.js';
+import { scriptOf } from '../../support/keyspace.js';
 import { RoundsOnStore } from './collections/rounds-on-store.js';
 
 const count = 5_000;

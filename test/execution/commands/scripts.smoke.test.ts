@@ -1,16 +1,20 @@
 /** What one script makes of its keys, and what its values become as a reply. */
 import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
-import type { Keyspace } from '../../src/commands/keyspace.js';
-import { RecentTexts } from '../../src/executor/scripts/recent.js';
-import { context, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
+import type { Keyspace } from '../../../src/execution/commands/keyspace.js';
+import { RecentTexts } from '../../../src/execution/executor/scripts/recent.js';
+import { context, MapSource, scriptOf, smallLimits } from '../../support/keyspace.js';
 
 // Node.js loads these itself. Under Vitest an import is undefined if the stack overflows while it is read.
-const built = createRequire(new URL('../../dist/', import.meta.url));
-const { Budget } = built('./lua/budget.js') as typeof import('../../src/lua/budget.js');
-const { encode } = built('./commands/replies/reply.js') as typeof import('../../src/commands/replies/reply.js');
-const executor = built('./commands/keyspace.js') as typeof import('../../src/commands/keyspace.js');
-const { runRequest } = built('./executor/run-request.js') as typeof import('../../src/executor/run-request.js');
+const built = createRequire(new URL('../../../dist/execution/', import.meta.url));
+const { Budget } = built('./lua/budget.js') as typeof import('../../../src/execution/lua/budget.js');
+const { encode } = built(
+  './commands/replies/reply.js',
+) as typeof import('../../../src/execution/commands/replies/reply.js');
+const executor = built('./commands/keyspace.js') as typeof import('../../../src/execution/commands/keyspace.js');
+const { runRequest } = built(
+  './executor/run-request.js',
+) as typeof import('../../../src/execution/executor/run-request.js');
 
 const newKeyspace = (): Keyspace =>
   new executor.Keyspace(new MapSource({ k: 'old' }), context({ limits: smallLimits }));

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import { differenceOf, Rope } from '../../src/base/rope.js';
-import { runRequest } from '../../src/executor/run-request.js';
-import { Budget } from '../../src/lua/budget.js';
-import { WasmKeys } from '../../src/store/wasm-keys.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { spillAll, testOptions } from '../store/harness.js';
+import { WasmKeys } from '../../../src/core/store/wasm-keys.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { runRequest } from '../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../src/execution/lua/budget.js';
+import { differenceOf, Rope } from '../../../src/shared/base/rope.js';
+import { spillAll, testOptions } from '../../core/store/harness.js';
 import { RoundsOnStore } from './collections/rounds-on-store.js';
 
 describe('a rope', () => {

@@ -1,7 +1,7 @@
 /** The queue in front of the threads, for work that waits without a time limit. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Admission } from '../../src/executor/long/admission.js';
+import { Admission } from '../../../src/execution/executor/long/admission.js';
 
 it('later work does not overtake queued heavy work', async () => {
   const admission = new Admission(2);

@@ -3,8 +3,8 @@
  * a simulated node, which a busy machine does not add to. A quadratic algorithm takes several times the limit.
  */
 import { beforeAll, expect, it } from 'vitest';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { all } from '../support/snapshots.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { all } from '../../support/snapshots.js';
 
 const cluster = new SimCluster('costly requests', ['wasm']);
 const connect = () => cluster.client(cluster.node(1), 'resp');

@@ -1,9 +1,9 @@
 /** TTLs of hash fields in a simulated cluster: the leader's removal, and what clients see meanwhile. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { NodeOptions } from '../../src/config/options.js';
-import { FieldExpiry } from '../../src/executor/fields/expiry.js';
-import { respRequest } from '../../src/protocol/resp-client.js';
-import { SimCluster } from '../../src/sim/cluster.js';
+import type { NodeOptions } from '../../../src/core/config/options.js';
+import { FieldExpiry } from '../../../src/execution/executor/fields/expiry.js';
+import { respRequest } from '../../../src/shared/protocol/resp-client.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
 
 async function start(options: Partial<NodeOptions> = {}) {
   const cluster = new SimCluster('fields', ['wasm', 'wasm', 'wasm'], options);

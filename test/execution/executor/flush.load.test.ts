@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { startQueues } from '../redis/failover/queues.js';
-import { Cluster, type NodePlace, residentBytes } from '../support/cluster.js';
-import { root } from '../support/sources.js';
+import { startQueues } from '../../redis/failover/queues.js';
+import { Cluster, type NodePlace, residentBytes } from '../../support/cluster.js';
+import { root } from '../../support/sources.js';
 
 const keys = process.env.FULL_SIZE === '1' ? 1_000_000 : 100_000;
 const batch = (from: number): string =>

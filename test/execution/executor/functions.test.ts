@@ -1,7 +1,7 @@
 /** Function libraries in a cluster. test/redis/cases/functions.txt has the replies of Redis. */
 import { expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { versions } from '../../src/store/store.js';
+import { versions } from '../../../src/core/store/store.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
 
 async function started(seed: string) {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);

@@ -1,13 +1,13 @@
 /** A bug that a request meets is logged and counted, gets a true reply, and stops no node. */
 
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { Keyspace } from '../../src/commands/keyspace.js';
-import { ResultWriter } from '../../src/executor/batch.js';
-import { Dispatcher } from '../../src/executor/dispatcher.js';
-import { ReadSet } from '../../src/executor/long/read-set.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { RoundWriter } from '../../src/store/rounds.js';
-import { keepPipelinesWhole } from '../support/sim-clusters.js';
+import { RoundWriter } from '../../../src/core/store/rounds.js';
+import { Keyspace } from '../../../src/execution/commands/keyspace.js';
+import { ResultWriter } from '../../../src/execution/executor/batch.js';
+import { Dispatcher } from '../../../src/execution/executor/dispatcher.js';
+import { ReadSet } from '../../../src/execution/executor/long/read-set.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { keepPipelinesWhole } from '../../support/sim-clusters.js';
 
 let cluster: SimCluster;
 beforeEach(async () => {

@@ -1,11 +1,11 @@
 /** Scripts that are loaded on one node are known on all, also after a restart, until SCRIPT FLUSH. */
 import { expect, it } from 'vitest';
-import { sha1 } from '../../src/env/sha1.js';
-import { KeptScripts } from '../../src/executor/scripts/kept.js';
-import type { SimClient } from '../../src/sim/client.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { type ScriptRecord, scriptKey } from '../../src/store/config.js';
-import { versions } from '../../src/store/store.js';
+import { type ScriptRecord, scriptKey } from '../../../src/core/store/config.js';
+import { versions } from '../../../src/core/store/store.js';
+import { KeptScripts } from '../../../src/execution/executor/scripts/kept.js';
+import { sha1 } from '../../../src/shared/env/sha1.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
 
 async function started(seed: string): Promise<SimCluster> {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);

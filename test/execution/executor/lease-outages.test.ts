@@ -1,8 +1,8 @@
 /** A lease outlives an outage, in which nobody could renew it. */
 import { expect, it } from 'vitest';
-import type { Db } from '../../src/client/client.js';
-import type { NodeRuntime } from '../../src/server/main.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+import type { Db } from '../../../src/client/client.js';
+import type { NodeRuntime } from '../../../src/node/server/main.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
 
 const id = 'a'.repeat(24);
 const hourMs = 3_600_000;

@@ -1,15 +1,15 @@
 /** ACQUIRE, LEASE, RENEW, RELEASE and LOCKINFO as a Redis client sees them, in simulated time. */
 import { describe, expect, it, vi } from 'vitest';
-import { Ranking } from '../../src/commands/coordination/ranking.js';
-import type { NodeOptions } from '../../src/config/options.js';
-import { sha1 } from '../../src/env/sha1.js';
-import { ownerKey, stampedValue, unsortedKey } from '../../src/protocol/lock-keys.js';
-import { Failure, type RespValue, respValue } from '../../src/protocol/resp-client.js';
-import type { NodeRuntime } from '../../src/server/main.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { track } from '../client/coordination/support.js';
-import { type Command, RawClient } from '../server/clients/raw-client.js';
-import { keepPipelinesWhole } from '../support/sim-clusters.js';
+import type { NodeOptions } from '../../../src/core/config/options.js';
+import { Ranking } from '../../../src/execution/commands/coordination/ranking.js';
+import type { NodeRuntime } from '../../../src/node/server/main.js';
+import { sha1 } from '../../../src/shared/env/sha1.js';
+import { ownerKey, stampedValue, unsortedKey } from '../../../src/shared/protocol/lock-keys.js';
+import { Failure, type RespValue, respValue } from '../../../src/shared/protocol/resp-client.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { track } from '../../client/coordination/support.js';
+import { type Command, RawClient } from '../../node/server/clients/raw-client.js';
+import { keepPipelinesWhole } from '../../support/sim-clusters.js';
 
 type Grant = [token: number, key: string, value: string];
 

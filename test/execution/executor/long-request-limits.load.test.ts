@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.js';
-import { respRequest } from '../../src/protocol/resp-client.js';
-import { RespConnection } from '../redis/play.js';
-import { newestVersion } from '../redis/server.js';
-import { Cluster, type NodePlace } from '../support/cluster.js';
+import { connect } from '../../../src/client/client.js';
+import { respRequest } from '../../../src/shared/protocol/resp-client.js';
+import { RespConnection } from '../../redis/play.js';
+import { newestVersion } from '../../redis/server.js';
+import { Cluster, type NodePlace } from '../../support/cluster.js';
 
 const MIB = 1024 ** 2;
 const isFullSize = process.env.FULL_SIZE === '1';

@@ -1,11 +1,11 @@
 /** Scripts that run on threads, in simulated clusters. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { sha1 } from '../../src/env/sha1.js';
-import { Dispatcher } from '../../src/executor/dispatcher.js';
-import { scriptTask } from '../../src/executor/long/task.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { Dispatcher } from '../../../src/execution/executor/dispatcher.js';
+import { scriptTask } from '../../../src/execution/executor/long/task.js';
+import { sha1 } from '../../../src/shared/env/sha1.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
 
 async function started(seed: string, scriptTimeoutMs = 5_000) {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], {

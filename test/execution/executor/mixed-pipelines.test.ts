@@ -1,11 +1,11 @@
 /** Pipelines that mix string commands, collections and messages: they share commits, and keep their order. */
 
 import { describe, expect, it } from 'vitest';
-import type { Db } from '../../src/client/db/db.js';
-import { messages } from '../../src/protocol/commands.js';
+import type { Db } from '../../../src/client/db/db.js';
+import { messages } from '../../../src/shared/protocol/commands.js';
+import { RawClient } from '../../node/server/clients/raw-client.js';
+import { keepPipelinesWhole } from '../../support/sim-clusters.js';
 import { Queues } from '../commands/collections/queues.js';
-import { RawClient } from '../server/clients/raw-client.js';
-import { keepPipelinesWhole } from '../support/sim-clusters.js';
 import { Wire } from './wire.js';
 
 const times = <T>(length: number, make: (n: number) => T): T[] => Array.from({ length }, (_, n) => make(n));

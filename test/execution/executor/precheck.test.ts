@@ -1,11 +1,11 @@
 /** The leader's precheck lets a round skip only the lookups whose result is certain. */
 import { expect, it } from 'vitest';
-import { minPrecheckBytes, Precheck } from '../../src/executor/precheck.js';
-import { noWrites } from '../../src/executor/request.js';
-import { Slice } from '../../src/executor/slice.js';
-import { anonymousIdentity } from '../../src/replica/users/users.js';
-import { keyspaceOver, MapSource } from '../support/keyspace.js';
-import { stillClock } from '../support/still-clock.js';
+import { anonymousIdentity } from '../../../src/core/replica/users/users.js';
+import { minPrecheckBytes, Precheck } from '../../../src/execution/executor/precheck.js';
+import { noWrites } from '../../../src/execution/executor/request.js';
+import { Slice } from '../../../src/execution/executor/slice.js';
+import { keyspaceOver, MapSource } from '../../support/keyspace.js';
+import { stillClock } from '../../support/still-clock.js';
 
 /** Checks that the key `a` is absent, and then that `b` has revision 7. */
 const absent = '\x01a\0'.repeat(minPrecheckBytes / 2);

@@ -1,10 +1,10 @@
 /** Random mixed pipelines, split at any byte, against the same commands sent one at a time to another cluster. */
 import { expect, it } from 'vitest';
-import type { Protocol } from '../../src/sim/client.js';
-import { SeededRandom } from '../../src/sim/random.js';
+import type { Protocol } from '../../../src/testing/sim/client.js';
+import { SeededRandom } from '../../../src/testing/sim/random.js';
+import { RawClient } from '../../node/server/clients/raw-client.js';
+import { change } from '../../support/sim-clusters.js';
 import { Queues } from '../commands/collections/queues.js';
-import { RawClient } from '../server/clients/raw-client.js';
-import { change } from '../support/sim-clusters.js';
 import { Wire } from './wire.js';
 
 /** In the templates below, each of these placeholders stands for one of its words. */

@@ -1,13 +1,13 @@
 /** Long requests beside other clients' writes: reservations, and commits of several entries. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { NodeOptions } from '../../src/config/options.js';
-import { anyButLocks, KeySet } from '../../src/executor/long/footprint.js';
-import { ReservationHolder } from '../../src/executor/long/holder.js';
-import { runTask, scriptTask } from '../../src/executor/long/task.js';
-import { ExpiryClock } from '../../src/replica/time/expiry.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
+import type { NodeOptions } from '../../../src/core/config/options.js';
+import { ExpiryClock } from '../../../src/core/replica/time/expiry.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { anyButLocks, KeySet } from '../../../src/execution/executor/long/footprint.js';
+import { ReservationHolder } from '../../../src/execution/executor/long/holder.js';
+import { runTask, scriptTask } from '../../../src/execution/executor/long/task.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
 
 const thresholds = {
   optimisticKeys: 20,

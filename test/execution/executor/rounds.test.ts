@@ -1,11 +1,11 @@
 /** The executor across nodes: batches, the leader's rounds, and what the node that was asked makes of them. */
 
 import { describe, expect, it, vi } from 'vitest';
-import { Keyspace } from '../../src/commands/keyspace.js';
-import { scriptTask } from '../../src/executor/long/task.js';
-import { SimCluster, type SimNode, type StoreKind } from '../../src/sim/cluster.js';
-import { versions } from '../../src/store/store.js';
-import { keepPipelinesWhole } from '../support/sim-clusters.js';
+import { versions } from '../../../src/core/store/store.js';
+import { Keyspace } from '../../../src/execution/commands/keyspace.js';
+import { scriptTask } from '../../../src/execution/executor/long/task.js';
+import { SimCluster, type SimNode, type StoreKind } from '../../../src/testing/sim/cluster.js';
+import { keepPipelinesWhole } from '../../support/sim-clusters.js';
 
 const script = (source: string, ...keys: readonly string[]) =>
   ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');

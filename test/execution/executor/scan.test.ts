@@ -1,23 +1,23 @@
 /** SCAN across nodes, and listings of users that may read only some keys. */
 
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Cursors } from '../../src/commands/listing/cursors.js';
-import type { Executor } from '../../src/executor/executor.js';
-import { listings } from '../../src/executor/listing/listing.js';
-import { Reading } from '../../src/executor/reading.js';
-import { runRequest, shortBudget } from '../../src/executor/run-request.js';
-import { Budget } from '../../src/lua/budget.js';
-import type { SimClient } from '../../src/sim/client.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { SKIPPED_KEYS } from '../../src/store/store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { Harness, testOptions } from '../store/harness.js';
-import { joinAll, set } from '../store/payloads.js';
-import { atVersion, play, put } from '../store/rounds.js';
-import { fake } from '../support/fake.js';
-import { keyspaceOver, scriptOf } from '../support/keyspace.js';
-import { all } from '../support/snapshots.js';
-import { stillClock } from '../support/still-clock.js';
+import { SKIPPED_KEYS } from '../../../src/core/store/store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { Cursors } from '../../../src/execution/commands/listing/cursors.js';
+import type { Executor } from '../../../src/execution/executor/executor.js';
+import { listings } from '../../../src/execution/executor/listing/listing.js';
+import { Reading } from '../../../src/execution/executor/reading.js';
+import { runRequest, shortBudget } from '../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../src/execution/lua/budget.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { Harness, testOptions } from '../../core/store/harness.js';
+import { joinAll, set } from '../../core/store/payloads.js';
+import { atVersion, play, put } from '../../core/store/rounds.js';
+import { fake } from '../../support/fake.js';
+import { keyspaceOver, scriptOf } from '../../support/keyspace.js';
+import { all } from '../../support/snapshots.js';
+import { stillClock } from '../../support/still-clock.js';
 
 const keys = Array.from({ length: 100 }, (_, i) => `app:${100 + i}`);
 

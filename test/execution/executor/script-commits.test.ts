@@ -1,7 +1,7 @@
 /** What scripts have read and changed, on its way to one commit. */
 import { beforeAll, expect, it } from 'vitest';
-import { sha1 } from '../../src/env/sha1.js';
-import { SimCluster } from '../../src/sim/cluster.js';
+import { sha1 } from '../../../src/shared/env/sha1.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
 
 const cluster = new SimCluster('script commits', ['wasm', 'wasm', 'wasm'], { memoryBytes: 64 * 1024 ** 2 });
 const connect = (id: number) => cluster.client(cluster.node(id), 'resp');

@@ -1,7 +1,7 @@
 /** A request that fails harms no other request of its round, and stops no node. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { versions } from '../../src/store/store.js';
+import { versions } from '../../../src/core/store/store.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
 
 const script = (source: string, ...keys: readonly string[]) =>
   ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');

@@ -1,8 +1,8 @@
 /** A simulated client of node 2 that decides how its commands are split into packets. Text is Latin-1. */
-import type { Protocol } from '../../src/sim/client.js';
-import type { SimCluster } from '../../src/sim/cluster.js';
-import { ReplyReader } from '../redis/replies.js';
-import { encode } from '../server/clients/raw-client.js';
+import type { Protocol } from '../../../src/testing/sim/client.js';
+import type { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { encode } from '../../node/server/clients/raw-client.js';
+import { ReplyReader } from '../../redis/replies.js';
 
 export class Wire {
   readonly #cluster: SimCluster;

@@ -1,10 +1,10 @@
 /** The threads for long scripts, and the queue in front of them. */
 import { expect, it } from 'vitest';
-import type { Failure } from '../../src/commands/replies/reply.js';
-import { Admission } from '../../src/executor/long/admission.js';
-import { WorkerPool } from '../../src/executor/long/worker-pool.js';
-import { simThreads } from '../../src/sim/threads.js';
-import { World } from '../../src/sim/world.js';
+import type { Failure } from '../../../src/execution/commands/replies/reply.js';
+import { Admission } from '../../../src/execution/executor/long/admission.js';
+import { WorkerPool } from '../../../src/execution/executor/long/worker-pool.js';
+import { simThreads } from '../../../src/testing/sim/threads.js';
+import { World } from '../../../src/testing/sim/world.js';
 
 it('the worker pool limits how many scripts run at once', async () => {
   const world = new World('queue');

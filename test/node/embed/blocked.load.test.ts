@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
-import type { Client, EmbeddedNode } from '../../dist/embed/embed.js';
-import { until } from '../support/cluster.js';
-import { LocalCluster, type Place } from '../support/local-cluster.js';
+import type { Client, EmbeddedNode } from '../../../dist/node/embed/embed.js';
+import { until } from '../../support/cluster.js';
+import { LocalCluster, type Place } from '../../support/local-cluster.js';
 
 const memoryLimitBytes = 64 * 1024 ** 2;
 const before = 'before'.repeat(100);
@@ -45,7 +45,7 @@ afterEach(async () => {
 });
 
 async function blocked(node: EmbeddedNode, revision: number, isInside: boolean, gate: Int32Array): Promise<Worker> {
-  const module = new URL('../../dist/embed/embed.js', import.meta.url).href;
+  const module = new URL('../../../dist/node/embed/embed.js', import.meta.url).href;
   const workerData = { module, handle: await node.reader(), revision, isInside, gate };
   const thread = new Worker(source, { eval: true, workerData });
   threads.push(thread);

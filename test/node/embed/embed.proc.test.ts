@@ -23,15 +23,15 @@ import {
   type ReaderHandle,
   startNode,
   WrongTypeError,
-} from '../../dist/embed/embed.js';
-import { parseAddress } from '../../src/client/address.js';
-import { ADMIN_FILE } from '../../src/protocol/local-admin.js';
-import { request } from '../redis/fixtures.js';
-import { RespConnection } from '../redis/play.js';
-import { certificateOf, filesOf, issuer } from '../support/certificates.js';
-import { until } from '../support/cluster.js';
+} from '../../../dist/node/embed/embed.js';
+import { parseAddress } from '../../../src/client/address.js';
+import { ADMIN_FILE } from '../../../src/shared/protocol/local-admin.js';
+import { request } from '../../redis/fixtures.js';
+import { RespConnection } from '../../redis/play.js';
+import { certificateOf, filesOf, issuer } from '../../support/certificates.js';
+import { until } from '../../support/cluster.js';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
+const root = fileURLToPath(new URL('../../..', import.meta.url));
 const nodes: EmbeddedNode[] = [];
 const folders: string[] = [];
 const workers: Worker[] = [];
@@ -288,7 +288,7 @@ describe('a reader of an embedded node', () => {
     });`;
 
   async function thread(handle: ReaderHandle): Promise<Worker> {
-    const module = new URL('../../dist/embed/embed.js', import.meta.url).href;
+    const module = new URL('../../../dist/node/embed/embed.js', import.meta.url).href;
     const worker = new Worker(source, { eval: true, workerData: { module, handle } });
     workers.push(worker);
     await once(worker, 'message');

@@ -5,14 +5,14 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
-import type { EmbeddedNode, ReaderHandle } from '../../dist/embed/embed.js';
-import { checkLinearizable, type Operation } from '../../tools/sim/check/linearizability.js';
-import { seeded } from '../sim/seeded.js';
-import { until } from '../support/cluster.js';
-import { LocalClient, LocalCluster, type Place } from '../support/local-cluster.js';
-import { type Asker, now, Recorder, textKeys } from '../support/recorder.js';
-import { Gate, think } from '../support/roaming-client.js';
-import { soak } from '../support/soak.js';
+import type { EmbeddedNode, ReaderHandle } from '../../../dist/node/embed/embed.js';
+import { checkLinearizable, type Operation } from '../../../tools/sim/check/linearizability.js';
+import { until } from '../../support/cluster.js';
+import { LocalClient, LocalCluster, type Place } from '../../support/local-cluster.js';
+import { type Asker, now, Recorder, textKeys } from '../../support/recorder.js';
+import { Gate, think } from '../../support/roaming-client.js';
+import { soak } from '../../support/soak.js';
+import { seeded } from '../../testing/sim/seeded.js';
 
 const faults = 4 * soak.factor;
 const clientsOfNode = 8;
@@ -68,7 +68,7 @@ class ReadingThread {
     this.#places = places;
     this.#place = places[at]!;
     this.#random = random;
-    this.#thread = new Worker(new URL('../support/reader-client.mjs', import.meta.url), {
+    this.#thread = new Worker(new URL('../../support/reader-client.mjs', import.meta.url), {
       workerData: { client: 100 + at, keys: orderedKeys, seed: Math.floor(random() * 2 ** 32) },
     });
     threads.push(this.#thread);

@@ -1,10 +1,10 @@
 /** After a recovery revisions are microseconds since 2025, far above 32 bits. Every use of one must cope. */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { Reader, startNode } from '../../dist/embed/embed.js';
-import { freePort, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
-import { LineClient } from '../support/line-client.js';
-import { unpack } from '../support/released.js';
+import { Reader, startNode } from '../../../dist/node/embed/embed.js';
+import { freePort, removeDirectory, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
+import { LineClient } from '../../support/line-client.js';
+import { unpack } from '../../support/released.js';
 
 async function expectLineProtocol(port: number, store: string, revision: number): Promise<void> {
   const [one, other] = [await LineClient.connect(port), await LineClient.connect(port)];

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { MessageChannel } from 'node:worker_threads';
 import { expect, test } from 'vitest';
-import { PortStream } from '../../src/embed/port-stream.js';
+import { PortStream } from '../../../src/node/embed/port-stream.js';
 
 test('the client ends its side of the stream automatically when the node ends its side', async () => {
   const { port1, port2 } = new MessageChannel();

@@ -5,12 +5,18 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { type EmbeddedNode, type EmbeddedOptions, NotReadyError, Reader, startNode } from '../../dist/embed/embed.js';
-import { checkedOptions } from '../../src/embed/options.js';
-import { realEnv } from '../../src/env/real.js';
-import { recoverDataDir } from '../../src/replica/restore/from-directory.js';
-import { freePort, removeDirectory, temporaryDirectory } from '../support/cluster.js';
-import { root } from '../support/sources.js';
+import {
+  type EmbeddedNode,
+  type EmbeddedOptions,
+  NotReadyError,
+  Reader,
+  startNode,
+} from '../../../dist/node/embed/embed.js';
+import { recoverDataDir } from '../../../src/core/replica/restore/from-directory.js';
+import { checkedOptions } from '../../../src/node/embed/options.js';
+import { realEnv } from '../../../src/shared/env/real.js';
+import { freePort, removeDirectory, temporaryDirectory } from '../../support/cluster.js';
+import { root } from '../../support/sources.js';
 
 const nodes: EmbeddedNode[] = [];
 const folders: string[] = [];
@@ -47,7 +53,7 @@ describe('the limits of an embedded node', () => {
   });
 
   it('the connection limit is derived from the open-file limit', async () => {
-    const code = `import { checkedOptions } from './dist/embed/options.js';
+    const code = `import { checkedOptions } from './dist/node/embed/options.js';
       console.log(checkedOptions({ dataDir: 'data' }, () => {}).maxConnections);`;
     const script = 'ulimit -n 256 && exec "$0" --input-type=module -e "$1"';
     const { stdout } = await promisify(execFile)('sh', ['-c', script, process.execPath, code], { cwd: root });

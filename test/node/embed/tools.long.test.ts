@@ -7,8 +7,8 @@ import { promisify } from 'node:util';
 import { compileFunction, createContext } from 'node:vm';
 import { build } from 'vite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { freePort, removeDirectory, temporaryDirectory } from '../support/cluster.js';
-import { read, root } from '../support/sources.js';
+import { freePort, removeDirectory, temporaryDirectory } from '../../support/cluster.js';
+import { read, root } from '../../support/sources.js';
 
 const folder = temporaryDirectory();
 mkdirSync(join(folder, 'node_modules'));
@@ -78,8 +78,8 @@ function requireOfJest(globals = {}): (name: string) => unknown {
 describe('Jest', () => {
   it('runs a node, a reader, and a client with Buffers under jsdom', async () => {
     const require = requireOfJest();
-    const { startNode, Reader } = require('distributed') as typeof import('../../dist/embed/embed.js');
-    const { Client } = require('distributed/client') as typeof import('../../dist/client/client.js');
+    const { startNode, Reader } = require('distributed') as typeof import('../../../dist/node/embed/embed.js');
+    const { Client } = require('distributed/client') as typeof import('../../../dist/client/client.js');
     const embedded = await startNode({ dataDir: join(folder, 'jest'), port: 0, log: () => {} });
     try {
       await embedded.ready();
@@ -95,7 +95,7 @@ describe('Jest', () => {
 
   it('runs a simulated cluster', async () => {
     const require = requireOfJest({ setImmediate, TextDecoder, TextEncoder, Uint8Array });
-    const { simulate } = require('distributed/sim') as typeof import('../../dist/sim/sim.js');
+    const { simulate } = require('distributed/sim') as typeof import('../../../dist/testing/sim/sim.js');
     await simulate({}, async (cluster) => expect(await cluster.ask(cluster.node(1), 'SET a 1')).toBe('OK'));
   });
 });
@@ -117,9 +117,9 @@ it('a seed gives the same simulation under a slow module loader', async () => {
   expect(await node('--input-type=module', '-e', code)).toBe('OK\nOK\ntrue\n');
 });
 
-describe('the tools in test/embed/tools', () => {
-  const tool = (name: string): string => join(root, 'test/embed/tools/node_modules/.bin', name);
-  beforeAll(() => node(join(root, 'scripts/packages.mjs'), 'test/embed/tools'));
+describe('the tools in test/node/embed/tools', () => {
+  const tool = (name: string): string => join(root, 'test/node/embed/tools/node_modules/.bin', name);
+  beforeAll(() => node(join(root, 'scripts/packages.mjs'), 'test/node/embed/tools'));
 
   it.each(['commonjs', 'node16'])('TypeScript 5.9 compiles a CommonJS program with --module %s', async (module) => {
     const program = `import { Client as Same, startNode } from 'distributed';

@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { shell } from '../deploy/programs.js';
 import {
   freePort,
   hangMs,
@@ -11,7 +10,8 @@ import {
   runProgram,
   temporaryDirectory,
   until,
-} from '../support/cluster.js';
+} from '../../support/cluster.js';
+import { shell } from '../../system/deploy/programs.js';
 import { installed } from './support/programs.js';
 
 /** One node, because only single ports can be claimed. */

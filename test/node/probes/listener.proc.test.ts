@@ -3,9 +3,9 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Question } from '../../src/probes/messages.js';
-import { NodeLink } from '../../src/probes/node-link.js';
-import { ProbeServer } from '../../src/probes/probes.js';
+import type { Question } from '../../../src/node/probes/messages.js';
+import { NodeLink } from '../../../src/node/probes/node-link.js';
+import { ProbeServer } from '../../../src/node/probes/probes.js';
 import {
   freePort,
   hangMs,
@@ -14,7 +14,7 @@ import {
   runProgram,
   temporaryDirectory,
   until,
-} from '../support/cluster.js';
+} from '../../support/cluster.js';
 
 async function get(port: number, path: string, method = 'GET'): Promise<[number, string]> {
   const response = await fetch(`http://127.0.0.1:${port}${path}`, { method });

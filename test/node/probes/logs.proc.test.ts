@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { type EmbeddedOptions, startNode } from '../../dist/embed/embed.js';
+import { type EmbeddedOptions, startNode } from '../../../dist/node/embed/embed.js';
 import {
   freePort,
   hangMs,
@@ -8,7 +8,7 @@ import {
   runProgram,
   temporaryDirectory,
   until,
-} from '../support/cluster.js';
+} from '../../support/cluster.js';
 
 function folder(): string {
   const made = temporaryDirectory();

@@ -1,12 +1,12 @@
-/** `npx vitest run test/probes/metrics.smoke.test.ts -u` rewrites the table of metrics in the docs. */
+/** `npx vitest run test/node/probes/metrics.smoke.test.ts -u` rewrites the table of metrics in the docs. */
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { NodeOptions } from '../../src/config/options.js';
-import { exposition } from '../../src/probes/exposition.js';
-import { type Distribution, Histogram } from '../../src/replica/metrics/meters.js';
-import { type Metrics, metricTable } from '../../src/replica/metrics/table.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { read, root } from '../support/sources.js';
+import type { NodeOptions } from '../../../src/core/config/options.js';
+import { type Distribution, Histogram } from '../../../src/core/replica/metrics/meters.js';
+import { type Metrics, metricTable } from '../../../src/core/replica/metrics/table.js';
+import { exposition } from '../../../src/node/probes/exposition.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { read, root } from '../../support/sources.js';
 
 afterEach(() => vi.restoreAllMocks());
 

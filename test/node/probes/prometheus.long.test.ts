@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { startNode } from '../../dist/embed/embed.js';
-import { metricTable } from '../../src/replica/metrics/table.js';
-import { certificateOf, filesOf, issuer } from '../support/certificates.js';
+import { startNode } from '../../../dist/node/embed/embed.js';
+import { metricTable } from '../../../src/core/replica/metrics/table.js';
+import { certificateOf, filesOf, issuer } from '../../support/certificates.js';
 import {
   Cluster,
   freePort,
@@ -16,8 +16,8 @@ import {
   temporaryDirectory,
   until,
   watchOver,
-} from '../support/cluster.js';
-import { read, root } from '../support/sources.js';
+} from '../../support/cluster.js';
+import { read, root } from '../../support/sources.js';
 
 const folder = join(root, 'deploy/monitoring');
 const rules = read('deploy/monitoring/alerts.yml');

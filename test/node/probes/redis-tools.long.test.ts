@@ -3,12 +3,12 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { request } from '../redis/fixtures.js';
-import { RespConnection } from '../redis/play.js';
-import { withRedis } from '../redis/redis-server.js';
-import { newestVersion } from '../redis/server.js';
-import { Cluster, freePort, until, watchOver } from '../support/cluster.js';
-import { read } from '../support/sources.js';
+import { request } from '../../redis/fixtures.js';
+import { RespConnection } from '../../redis/play.js';
+import { withRedis } from '../../redis/redis-server.js';
+import { newestVersion } from '../../redis/server.js';
+import { Cluster, freePort, until, watchOver } from '../../support/cluster.js';
+import { read } from '../../support/sources.js';
 
 let cluster: Cluster;
 let port: number;

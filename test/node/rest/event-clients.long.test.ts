@@ -7,8 +7,8 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { freePort, hangMs, Program, temporaryDirectory, until } from '../support/cluster.js';
-import { read, root } from '../support/sources.js';
+import { freePort, hangMs, Program, temporaryDirectory, until } from '../../support/cluster.js';
+import { read, root } from '../../support/sources.js';
 import { smallNode } from './small-node.js';
 import { bearer, call, open } from './support.js';
 

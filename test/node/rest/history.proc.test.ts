@@ -1,7 +1,7 @@
 /** HISTORY and REVERT over HTTP. watch.proc.test.ts has a watch that continues from a history. */
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.js';
-import { Cluster, freePort, hangMs } from '../support/cluster.js';
+import { connect } from '../../../src/client/client.js';
+import { Cluster, freePort, hangMs } from '../../support/cluster.js';
 import { bearer, call, failure, newSecret, result } from './support.js';
 
 it("records the token's user as the author, and reads and reverts with that user's permissions", async () => {

@@ -3,8 +3,8 @@ import { Agent } from 'node:http';
 import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
-import { maxCommandBytes } from '../../src/rest/limits.js';
-import { until } from '../support/cluster.js';
+import { maxCommandBytes } from '../../../src/node/rest/limits.js';
+import { until } from '../../support/cluster.js';
 import { smallNode } from './small-node.js';
 import { call, result } from './support.js';
 

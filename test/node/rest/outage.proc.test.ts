@@ -1,6 +1,6 @@
 /** Requests over HTTP to a node without a majority. */
 import { expect, it, onTestFinished } from 'vitest';
-import { Cluster, freePort } from '../support/cluster.js';
+import { Cluster, freePort } from '../../support/cluster.js';
 import { call } from './support.js';
 
 it('a long pipeline fails after a single request timeout, instead of timing out once per batch', async () => {

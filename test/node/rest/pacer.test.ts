@@ -1,11 +1,11 @@
 /** A long response while the listener accepts one connection per event loop iteration, on a simulated clock. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Link } from '../../src/rest/link.js';
-import { maxPauseAccepts, maxPauseMs, Pacer } from '../../src/rest/pacer.js';
-import { ResponseWriter } from '../../src/rest/response-writer.js';
-import { UnreadOutput } from '../../src/server/clients/unread.js';
-import { fake } from '../support/fake.js';
+import { Link } from '../../../src/node/rest/link.js';
+import { maxPauseAccepts, maxPauseMs, Pacer } from '../../../src/node/rest/pacer.js';
+import { ResponseWriter } from '../../../src/node/rest/response-writer.js';
+import { UnreadOutput } from '../../../src/node/server/clients/unread.js';
+import { fake } from '../../support/fake.js';
 
 const sliceCount = 4;
 /** Long enough for the writer to yield after it. */

@@ -3,12 +3,12 @@ import { Agent } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { maxArgs, maxCommandBytes } from '../../src/rest/limits.js';
-import { base64Format, eventFormat, type Format, jsonFormat, ReplyEncoder } from '../../src/rest/replies.js';
-import { ReplyQueue } from '../../src/rest/reply-queue.js';
-import { type RestTestServer, startTestServer } from '../../src/test-server/test-server.js';
-import { until } from '../support/cluster.js';
-import { sampleCommands } from '../support/sample-commands.js';
+import { maxArgs, maxCommandBytes } from '../../../src/node/rest/limits.js';
+import { base64Format, eventFormat, type Format, jsonFormat, ReplyEncoder } from '../../../src/node/rest/replies.js';
+import { ReplyQueue } from '../../../src/node/rest/reply-queue.js';
+import { type RestTestServer, startTestServer } from '../../../src/testing/test-server/test-server.js';
+import { until } from '../../support/cluster.js';
+import { sampleCommands } from '../../support/sample-commands.js';
 import { bearer, call, failure, newSecret, open, result } from './support.js';
 
 let server: RestTestServer;

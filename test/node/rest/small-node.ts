@@ -1,8 +1,8 @@
 import { onTestFinished, vi } from 'vitest';
-import { realEnv } from '../../src/env/real.js';
-import { RestServer } from '../../src/rest/rest.js';
-import { defaultNodeOptions, startRuntime } from '../../src/server/main.js';
-import { freePort, temporaryDirectory, until } from '../support/cluster.js';
+import { RestServer } from '../../../src/node/rest/rest.js';
+import { defaultNodeOptions, startRuntime } from '../../../src/node/server/main.js';
+import { realEnv } from '../../../src/shared/env/real.js';
+import { freePort, temporaryDirectory, until } from '../../support/cluster.js';
 import { call } from './support.js';
 
 /** Starts a node with 512 MiB in the test's own thread, where spies can count its work. */

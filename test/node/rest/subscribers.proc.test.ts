@@ -3,9 +3,9 @@ import { ServerResponse } from 'node:http';
 import { connect } from 'node:net';
 import type { Readable } from 'node:stream';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { RealSocket } from '../../src/env/real-socket.js';
-import { respRequest } from '../../src/protocol/resp-client.js';
-import { until } from '../support/cluster.js';
+import { RealSocket } from '../../../src/shared/env/real-socket.js';
+import { respRequest } from '../../../src/shared/protocol/resp-client.js';
+import { until } from '../../support/cluster.js';
 import { smallNode } from './small-node.js';
 import { call, open } from './support.js';
 

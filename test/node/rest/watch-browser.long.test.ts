@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type Browser, chromium } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { connect } from '../../src/client/client.js';
-import { startProxy } from '../deploy/haproxy.js';
-import type { Process } from '../deploy/programs.js';
-import { Cluster, freePort, hangMs, Program, runProgram, until } from '../support/cluster.js';
-import { addGuideUser } from '../support/guide-user.js';
-import { read } from '../support/sources.js';
+import { connect } from '../../../src/client/client.js';
+import { Cluster, freePort, hangMs, Program, runProgram, until } from '../../support/cluster.js';
+import { addGuideUser } from '../../support/guide-user.js';
+import { read } from '../../support/sources.js';
+import { startProxy } from '../../system/deploy/haproxy.js';
+import type { Process } from '../../system/deploy/programs.js';
 import { bearer, open } from './support.js';
 
 const threePorts = async () => [await freePort(), await freePort(), await freePort()];

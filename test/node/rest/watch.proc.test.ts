@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import { connect as dial } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { connect } from '../../src/client/client.js';
-import { Pacer, watchBudgetBytes } from '../../src/rest/pacer.js';
-import { hangMs, until } from '../support/cluster.js';
+import { connect } from '../../../src/client/client.js';
+import { Pacer, watchBudgetBytes } from '../../../src/node/rest/pacer.js';
+import { hangMs, until } from '../../support/cluster.js';
 import { smallNode } from './small-node.js';
 import { call, failure, newSecret, open } from './support.js';
 

@@ -1,10 +1,10 @@
 /** INFO, SLOWLOG, LATENCY, MONITOR and CLIENT LIST against known loads. Node 2, which is asked, follows. */
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { sha1 } from '../../src/env/sha1.js';
-import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { Queues } from '../commands/collections/queues.js';
-import { withSteps } from '../redis/harness.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { sha1 } from '../../../src/shared/env/sha1.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../../src/shared/protocol/resp-client.js';
+import { Queues } from '../../execution/commands/collections/queues.js';
+import { withSteps } from '../../redis/harness.js';
 
 type Command = string | readonly string[];
 type Entry = [id: number, time: number, micros: number, args: string[], remote: string, name: string];

@@ -1,14 +1,14 @@
 /** The audit trail on each path of a command. Node 2, which is asked, follows. */
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { type FeedPart, putBase, putSegment } from '../../src/archive/objects.js';
-import { openStorage } from '../../src/archive/storage.js';
-import type { NodeRuntime } from '../../src/server/main.js';
-import type { Protocol } from '../../src/sim/client.js';
-import { BackupClient } from '../../tools/sim/backup-client.js';
-import { FeedClient } from '../../tools/sim/feed-client.js';
-import { valuesAt } from '../archive/states.js';
-import { Queues } from '../commands/collections/queues.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
+import { type FeedPart, putBase, putSegment } from '../../../src/apps/archive/objects.js';
+import { openStorage } from '../../../src/apps/archive/storage.js';
+import type { NodeRuntime } from '../../../src/node/server/main.js';
+import type { Protocol } from '../../../src/testing/sim/client.js';
+import { BackupClient } from '../../../tools/sim/backup-client.js';
+import { FeedClient } from '../../../tools/sim/feed-client.js';
+import { valuesAt } from '../../apps/archive/states.js';
+import { Queues } from '../../execution/commands/collections/queues.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
 
 let cluster: Queues;
 let lines: string[];

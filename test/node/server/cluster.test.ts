@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { JsStore } from '../../src/store/twin/js-store.js';
-import { idleObserver } from '../support/observer.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { idleObserver } from '../../support/observer.js';
 
 afterEach(() => vi.restoreAllMocks());
 

@@ -1,12 +1,12 @@
 /** What the comparison with Redis cannot show: the line protocol, long requests, waiters, and upgraded clusters. */
 import { describe, expect, it } from 'vitest';
-import { encodeRequest } from '../../src/protocol/cluster.js';
-import type { Protocol, SimClient } from '../../src/sim/client.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import type { StoreOptions } from '../../src/store/store.js';
-import { WasmStore } from '../../src/store/wasm-store.js';
-import { withOldData } from '../../tools/sim/old-data.js';
-import { Queues } from '../commands/collections/queues.js';
+import type { StoreOptions } from '../../../src/core/store/store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { encodeRequest } from '../../../src/shared/protocol/cluster.js';
+import type { Protocol, SimClient } from '../../../src/testing/sim/client.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { withOldData } from '../../../tools/sim/old-data.js';
+import { Queues } from '../../execution/commands/collections/queues.js';
 
 const mark = '\\udcff'.repeat(7);
 /** In database 0, the key that database 1 stores for `a`. */

@@ -1,11 +1,11 @@
 /** How Redis clients find the leader when the one that they used has died. */
 
 import { expect, it } from 'vitest';
-import { clusterCommands } from '../../src/server/commands/discovery.js';
-import type { Request } from '../../src/server/commands/handler.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { versions } from '../../src/store/store.js';
-import { fake } from '../support/fake.js';
+import { versions } from '../../../src/core/store/store.js';
+import { clusterCommands } from '../../../src/node/server/commands/discovery.js';
+import type { Request } from '../../../src/node/server/commands/handler.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { fake } from '../../support/fake.js';
 
 it('after the leader dies, clients learn the new leader, and no dead member is reported as alive', async () => {
   const cluster = new SimCluster('discovery', ['wasm', 'wasm', 'wasm']);

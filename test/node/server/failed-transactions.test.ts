@@ -1,8 +1,8 @@
 /** Errors that only a whole node can give fail a transaction too: those of collections, listings and permissions. */
 import { beforeAll, expect, it } from 'vitest';
-import { messages } from '../../src/protocol/commands.js';
-import type { SimClient } from '../../src/sim/client.js';
-import { SimCluster } from '../../src/sim/cluster.js';
+import { messages } from '../../../src/shared/protocol/commands.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
 
 let cluster: SimCluster;
 

@@ -1,7 +1,7 @@
 /** How soon the nodes serve writes after a change of leader, in simulated time, with the default options. */
 import { expect, it } from 'vitest';
-import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
-import { Load, three } from '../support/sim-clusters.js';
+import type { SimCluster, SimNode } from '../../../src/testing/sim/cluster.js';
+import { Load, three } from '../../support/sim-clusters.js';
 
 const seeds = Array.from({ length: 8 }, (_, i) => i);
 

@@ -1,8 +1,8 @@
 /** A node that has lost its peers, but not its clients. */
 import { expect, it } from 'vitest';
-import type { NodeOptions } from '../../src/config/options.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { listen } from '../support/listener.js';
+import type { NodeOptions } from '../../../src/core/config/options.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { listen } from '../../support/listener.js';
 
 async function started(options: Partial<NodeOptions> = {}, size = 3) {
   const cluster = new SimCluster('isolation', Array(size).fill('wasm'), options);

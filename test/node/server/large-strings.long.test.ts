@@ -1,8 +1,8 @@
 /** Large strings in a cluster, for the clients of both protocols. */
 import { expect, it } from 'vitest';
-import type { NodeOptions } from '../../src/config/options.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { versions } from '../../src/store/store.js';
+import type { NodeOptions } from '../../../src/core/config/options.js';
+import { versions } from '../../../src/core/store/store.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
 
 /** Node 1 has the TypeScript store. */
 async function start(name: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {

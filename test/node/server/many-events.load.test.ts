@@ -1,10 +1,10 @@
 /** Large scripts with all events on, on three real nodes. `FULL_SIZE=1` writes 100,000 keys, and then 500,000. */
 import { readFileSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
-import { request } from '../redis/fixtures.js';
-import { RespConnection } from '../redis/play.js';
-import { newestVersion } from '../redis/server.js';
-import { Cluster } from '../support/cluster.js';
+import { request } from '../../redis/fixtures.js';
+import { RespConnection } from '../../redis/play.js';
+import { newestVersion } from '../../redis/server.js';
+import { Cluster } from '../../support/cluster.js';
 
 const isFullSize = process.env.FULL_SIZE === '1';
 const heardKeys = isFullSize ? 100_000 : 5_000;

@@ -1,10 +1,10 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { cacheRequest, encodeRequest } from '../../src/protocol/cluster.js';
-import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
-import { Users } from '../../src/replica/users/users.js';
-import { PubSub } from '../../src/server/pubsub/pubsub.js';
-import type { SimCluster } from '../../src/sim/cluster.js';
-import { Queues } from '../commands/collections/queues.js';
+import { Users } from '../../../src/core/replica/users/users.js';
+import { PubSub } from '../../../src/node/server/pubsub/pubsub.js';
+import { cacheRequest, encodeRequest } from '../../../src/shared/protocol/cluster.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../../src/shared/protocol/resp-client.js';
+import type { SimCluster } from '../../../src/testing/sim/cluster.js';
+import { Queues } from '../../execution/commands/collections/queues.js';
 
 /** A client of RESP3 with a cache, which holds each reply until an invalidation follows it. */
 class Caching {

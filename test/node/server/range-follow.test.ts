@@ -1,9 +1,9 @@
 /** RANGE … FOLLOW with other types, permissions and databases. */
 import { expect, it } from 'vitest';
-import type { Db } from '../../src/client/client.js';
-import { tapped } from '../client/coordination/support.js';
-import { asUser, onOneNode } from '../client/messaging/support.js';
-import { rejectionOf } from '../client/transactions/support.js';
+import type { Db } from '../../../src/client/client.js';
+import { tapped } from '../../client/coordination/support.js';
+import { asUser, onOneNode } from '../../client/messaging/support.js';
+import { rejectionOf } from '../../client/transactions/support.js';
 
 async function valuesOf(db: Db, ...options: (string | Buffer)[]): Promise<unknown[]> {
   const { entries } = await db.command<{ entries: unknown[][] }>('RANGE', 'i/', 'i0', 'VALUES', ...options);

@@ -1,6 +1,6 @@
 /** Behaviour of Redis 7.4 that the recordings of Redis 7.0 cannot cover. Clients connect to a follower. */
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { SimClient } from '../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { clusterWithUsers } from './users/support.js';
 
 let client: SimClient;

@@ -1,6 +1,6 @@
 /** Redis commands that the node makes of several steps: each is one atomic step, on whichever node it is asked. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { SimCluster } from '../../src/sim/cluster.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
 
 const cluster = new SimCluster('redis commands', ['wasm', 'wasm', 'wasm']);
 const [one, two, three] = cluster.nodes as [

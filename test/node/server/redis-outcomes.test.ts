@@ -4,9 +4,9 @@
  * where that is not known.
  */
 import { describe, expect, it } from 'vitest';
-import type { SimClient } from '../../src/sim/client.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { Dice } from '../store/dice.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { Dice } from '../../core/store/dice.js';
 
 /** Longer than the request timeout. */
 const late = 6_000;

@@ -1,8 +1,8 @@
 /** A node that starts again: beside its previous process, and before a leader has told it what is committed. */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../src/config/options.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { alone, aloneOptions } from '../support/sim-clusters.js';
+import type { NodeOptions } from '../../../src/core/config/options.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { alone, aloneOptions } from '../../support/sim-clusters.js';
 
 describe.each(['wasm', 'js'] as const)('a restarted node without a leader (%s)', (store) => {
   /** Writes `a`, kills all nodes, and starts node 1 again. */

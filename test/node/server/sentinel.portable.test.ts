@@ -1,12 +1,12 @@
 /** What clients for Redis Sentinel need of a node. Their commands are replayed as their sources send them. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../src/config/options.js';
-import type { RespValue } from '../../src/protocol/resp-client.js';
-import { sentinelChannels } from '../../src/protocol/sentinel.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { listen } from '../support/listener.js';
-import { all } from '../support/snapshots.js';
-import { read } from '../support/sources.js';
+import type { NodeOptions } from '../../../src/core/config/options.js';
+import type { RespValue } from '../../../src/shared/protocol/resp-client.js';
+import { sentinelChannels } from '../../../src/shared/protocol/sentinel.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import { listen } from '../../support/listener.js';
+import { all } from '../../support/snapshots.js';
+import { read } from '../../support/sources.js';
 
 const token = '7'.repeat(64);
 const login = `AUTH app ${token}`;

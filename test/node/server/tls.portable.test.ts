@@ -1,14 +1,14 @@
-/** TLS between nodes and for their clients, in a simulated world (src/sim/tls.ts). */
+/** TLS between nodes and for their clients, in a simulated world (src/testing/sim/tls.ts). */
 
 import { describe, expect, it } from 'vitest';
-import type { Network } from '../../src/env/env.js';
-import { CertificateExpiry } from '../../src/replica/health/certificate-expiry.js';
-import { ClientCertificates } from '../../src/replica/health/client-certificates.js';
-import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import type { SimCertificate, SimTls } from '../../src/sim/tls.js';
-import { fake } from '../support/fake.js';
-import { admit } from '../support/local-admin.js';
-import { aloneOptions, joining, kinds } from '../support/sim-clusters.js';
+import { CertificateExpiry } from '../../../src/core/replica/health/certificate-expiry.js';
+import { ClientCertificates } from '../../../src/core/replica/health/client-certificates.js';
+import type { Network } from '../../../src/shared/env/env.js';
+import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SimCertificate, SimTls } from '../../../src/testing/sim/tls.js';
+import { fake } from '../../support/fake.js';
+import { admit } from '../../support/local-admin.js';
+import { aloneOptions, joining, kinds } from '../../support/sim-clusters.js';
 
 const ofNode = (id: number): SimCertificate => ({
   holder: `node ${id}`,

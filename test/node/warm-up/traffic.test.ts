@@ -1,8 +1,8 @@
 /** What the warm-up of each node takes the cluster's traffic for. */
 import { expect, it } from 'vitest';
-import type { NodeRuntime } from '../../src/server/main.js';
-import { SimCluster } from '../../src/sim/cluster.js';
-import { Traffic } from '../../src/warm-up/traffic.js';
+import type { NodeRuntime } from '../../../src/node/server/main.js';
+import { Traffic } from '../../../src/node/warm-up/traffic.js';
+import { SimCluster } from '../../../src/testing/sim/cluster.js';
 
 /** Sends `line` to the leader, and returns the levels that each node measures meanwhile, the leader first. */
 async function levelsDuring(line: string, perSecond: number, options = {}) {

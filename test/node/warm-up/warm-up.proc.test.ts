@@ -13,7 +13,7 @@ import {
   removeDirectory,
   temporaryDirectory,
   until,
-} from '../support/cluster.js';
+} from '../../support/cluster.js';
 
 async function started({ args = [], ...options }: Partial<NodeOptions> = {}): Promise<NodePlace> {
   const folder = temporaryDirectory();

@@ -8,7 +8,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
 const root = new URL('../../../', import.meta.url);
-/** Without the blocks that start a server of their own, which test/test-server/guide.long.test.ts runs. */
+/** Without the blocks that start a server of their own, which test/testing/test-server/guide.long.test.ts runs. */
 export const read = (file) =>
   readFileSync(new URL(file, root), 'utf8').replace(/^```[jt]s\n.*?^```/gms, (block) =>
     file === 'docs/guides/test-server.md' || (file === 'README.md' && block.includes('startTestServer')) ? '' : block,

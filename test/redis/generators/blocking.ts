@@ -1,4 +1,4 @@
-import type { Dice } from '../../store/dice.js';
+import type { Dice } from '../../core/store/dice.js';
 import { type Generator, type Make, nth, perhaps, type Words } from './generator.js';
 
 const timeouts = ['0.001', '1e-3', '0.0001', '-1', 'x', '', 'inf', 'nan', '1e30', ' 1', '0x1p-10'];

@@ -1,5 +1,5 @@
 /** Random commands on bits, HyperLogLogs, LCS and SORT, with the commands that make their values. */
-import type { Dice } from '../../store/dice.js';
+import type { Dice } from '../../core/store/dice.js';
 import { type Generator, key, type Make, type Words } from './generator.js';
 
 const keys: Make = (dice) => dice.many(1, 3, () => key(dice));

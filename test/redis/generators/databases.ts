@@ -1,5 +1,5 @@
-import { storedKey } from '../../../src/protocol/databases.js';
-import type { Dice } from '../../store/dice.js';
+import { storedKey } from '../../../src/shared/protocol/databases.js';
+import type { Dice } from '../../core/store/dice.js';
 import { filled, type Generator, nth, perhaps, some } from './generator.js';
 
 const numbers = ['0', '1', '15'];

@@ -1,5 +1,5 @@
-import { compressed, payloadOf, samples } from '../../commands/rdb/samples.js';
-import type { Dice } from '../../store/dice.js';
+import type { Dice } from '../../core/store/dice.js';
+import { compressed, payloadOf, samples } from '../../execution/commands/rdb/samples.js';
 import { filled, type Generator, key, nth, perhaps, sameShape, unordered } from './generator.js';
 
 const bodies = samples.filter(([, , version]) => version === undefined).map(([body]) => body);

@@ -1,5 +1,5 @@
 /** The TTLs of hash fields, which need Redis 8. None ends during a case, unless it has passed when it is set. */
-import type { Dice } from '../../store/dice.js';
+import type { Dice } from '../../core/store/dice.js';
 import { elementsOf } from '../replies.js';
 import {
   type Comparison,

@@ -1,5 +1,5 @@
 /** What a family of commands gives to `node tools/redis-diff.mjs`, and the arguments that families share. */
-import type { Dice } from '../../store/dice.js';
+import type { Dice } from '../../core/store/dice.js';
 import { elementsOf } from '../replies.js';
 
 export type Words = readonly string[];

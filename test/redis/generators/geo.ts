@@ -1,4 +1,4 @@
-import type { Dice } from '../../store/dice.js';
+import type { Dice } from '../../core/store/dice.js';
 import { filled, type Generator, integer, key, keys, type Make, perhaps, some, type Words } from './generator.js';
 
 /** A city, both sides of the date line, the origin, and high latitudes. */

@@ -3,7 +3,7 @@
  * need a chain of entries, and replies in chunks. Their arguments are never shifted, because a large value in the place
  * of a key passes a limit that Redis lacks.
  */
-import { Dice } from '../../store/dice.js';
+import { Dice } from '../../core/store/dice.js';
 import { type Generator, type Make, perhaps, some, unordered, type Words } from './generator.js';
 
 export interface LargeGenerator extends Pick<Generator, 'fill' | 'commands' | 'comparisons'> {

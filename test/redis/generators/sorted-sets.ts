@@ -1,4 +1,4 @@
-import type { Dice } from '../../store/dice.js';
+import type { Dice } from '../../core/store/dice.js';
 import { elementsOf } from '../replies.js';
 import {
   type Comparison,

@@ -1,5 +1,5 @@
 /** Ids are explicit and idle times far from any threshold, so that no effect depends on the clock. */
-import type { Dice } from '../../store/dice.js';
+import type { Dice } from '../../core/store/dice.js';
 import { elementsOf } from '../replies.js';
 import {
   type Comparison,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from '@upstash/redis';
-import { startTestServer } from '../../../dist/test-server/test-server.js';
+import { startTestServer } from '../../../dist/testing/test-server/test-server.js';
 
 const [clients, increments] = process.argv.slice(2).map(Number);
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { leaseClock } from '../../src/base/lease-clock.js';
+import { leaseClock } from '../../../src/shared/base/lease-clock.js';
 
 function setUp() {
   const time = { monotonic: 100, wall: 1_000 };

@@ -8,10 +8,10 @@ import {
   X509Certificate,
 } from '@peculiar/x509';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { CertificateAndKey } from '../../src/cli/admin/certificates.js';
-import { Credentials } from '../../src/env/tls/credentials.js';
-import { caBelow, certificateOf, customCertificate, filesOf, issuer } from '../support/certificates.js';
-import { Cluster, until } from '../support/cluster.js';
+import type { CertificateAndKey } from '../../../src/cli/admin/certificates.js';
+import { Credentials } from '../../../src/shared/env/tls/credentials.js';
+import { caBelow, certificateOf, customCertificate, filesOf, issuer } from '../../support/certificates.js';
+import { Cluster, until } from '../../support/cluster.js';
 
 const dayMs = 86_400_000;
 const own = await certificateOf(issuer, { names: ['distributed://node/1'] });

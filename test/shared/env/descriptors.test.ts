@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { connectionLimit } from '../../src/env/descriptors.js';
+import { connectionLimit } from '../../../src/shared/env/descriptors.js';
 
 const limits = (soft: string) =>
   `Limit            Soft Limit  Hard Limit  Units\nMax open files   ${soft}   1048576   files\n`;

@@ -15,11 +15,11 @@ import { createServer } from 'node:net';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import type { DataDirLock } from '../../src/env/env.js';
-import { LOCK_FILE, lockByProcessId, lockDataDir } from '../../src/env/locks/directory-lock.js';
-import { quickStart, removeDirectory, temporaryDirectory, until, watchOver } from '../support/cluster.js';
-import { hideProc, ownNetwork, ownProcessIds, withoutFlock } from '../support/containers.js';
-import { ts } from '../support/syntax.js';
+import type { DataDirLock } from '../../../src/shared/env/env.js';
+import { LOCK_FILE, lockByProcessId, lockDataDir } from '../../../src/shared/env/locks/directory-lock.js';
+import { quickStart, removeDirectory, temporaryDirectory, until, watchOver } from '../../support/cluster.js';
+import { hideProc, ownNetwork, ownProcessIds, withoutFlock } from '../../support/containers.js';
+import { ts } from '../../support/syntax.js';
 
 const root = temporaryDirectory();
 const children: ChildProcess[] = [];
@@ -45,7 +45,7 @@ function lockerProgram(): string {
   if (existsSync(build)) return join(build, 'main.js');
   mkdirSync(join(build, 'locks'), { recursive: true });
   for (const name of ['env', 'disk-errors', 'locks/directory-lock', 'locks/socket-lock']) {
-    const { outputText } = ts.transpileModule(readFileSync(`src/env/${name}.ts`, 'utf8'), {
+    const { outputText } = ts.transpileModule(readFileSync(`src/shared/env/${name}.ts`, 'utf8'), {
       compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 },
     });
     writeFileSync(join(build, `${name}.js`), outputText);

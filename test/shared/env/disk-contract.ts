@@ -1,6 +1,6 @@
 /** What every `Disk` promises. The real and the simulated one run these tests. */
 import { describe, expect, it } from 'vitest';
-import { type Disk, DiskError, type DiskFile } from '../../src/env/env.js';
+import { type Disk, DiskError, type DiskFile } from '../../../src/shared/env/env.js';
 
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 const bytes = (value: string): Uint8Array => new TextEncoder().encode(value);

@@ -2,8 +2,8 @@ import { constants, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { freeBytes, realDisk } from '../../src/env/real-disk.js';
-import { until } from '../support/cluster.js';
+import { freeBytes, realDisk } from '../../../src/shared/env/real-disk.js';
+import { until } from '../../support/cluster.js';
 import { diskContract } from './disk-contract.js';
 import { openFlags } from './fdinfo.js';
 

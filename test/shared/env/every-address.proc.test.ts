@@ -4,9 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
-import { ownNetwork } from '../support/containers.js';
-import { read, root } from '../support/sources.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
+import { ownNetwork } from '../../support/containers.js';
+import { read, root } from '../../support/sources.js';
 
 const host = /^ENV DISTRIBUTED_HOST=(.*)$/m.exec(read('deploy/Dockerfile'))![1];
 
@@ -20,7 +20,7 @@ it.each([
   const cwd = temporaryDirectory();
   onTestFinished(() => removeDirectory(cwd));
   writeFileSync(join(cwd, 'preload.cjs'), preload);
-  const program = `import { Client, startNode } from '${root}/dist/embed/embed.js';
+  const program = `import { Client, startNode } from '${root}/dist/node/embed/embed.js';
     const node = await startNode({ dataDir: 'data', host: '${host}', port: 8080, httpPort: 9091, insecure: true, log() {} });
     for (const host of ${JSON.stringify(hosts)}) {
       const client = await Client.connect(host + ':8080', 60_000);

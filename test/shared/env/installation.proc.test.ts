@@ -2,11 +2,11 @@
 import { cpSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.js';
-import { attachKernel, type SharedKernel } from '../../src/kernel/kernel.js';
-import { RELEASE } from '../../src/protocol/release.js';
-import { Cluster, hangMs, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
-import { root } from '../support/sources.js';
+import { connect } from '../../../src/client/client.js';
+import { attachKernel, type SharedKernel } from '../../../src/core/kernel/kernel.js';
+import { RELEASE } from '../../../src/shared/protocol/release.js';
+import { Cluster, hangMs, removeDirectory, temporaryDirectory, until } from '../../support/cluster.js';
+import { root } from '../../support/sources.js';
 
 it('a node refuses long requests and asks for a restart, until its own files are back', async () => {
   const directory = temporaryDirectory();
@@ -24,7 +24,7 @@ it('a node refuses long requests and asks for a restart, until its own files are
   });
   const script = () => db.command('EVAL', "for i = 1, 3e6 do end return redis.call('incr', 'n')", 0);
   cpSync(installed, saved, { recursive: true });
-  const release = join(installed, 'dist/protocol/release.js');
+  const release = join(installed, 'dist/shared/protocol/release.js');
   writeFileSync(release, readFileSync(release, 'utf8').replace(RELEASE, '99.0.0'));
   await expect(script()).rejects.toMatchObject({
     definite: true,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { memoryOfProcess } from '../../src/env/memory.js';
+import { memoryOfProcess } from '../../../src/shared/env/memory.js';
 
 const GIB = 1024 ** 3;
 /** What version 1 of control groups and Node 20 report if there is no limit. */

@@ -1,8 +1,8 @@
 /** Slow lookups of names. The tests provide the answers, and ask no name server. */
 import { createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type Addresses, NameResolver, type NameService } from '../../src/env/names.js';
-import { realNetwork } from '../../src/env/real-network.js';
+import { type Addresses, NameResolver, type NameService } from '../../../src/shared/env/names.js';
+import { realNetwork } from '../../../src/shared/env/real-network.js';
 
 const at = (address: string): Addresses => [{ address, family: 4 }];
 const unknown = (name: string): Error => Object.assign(new Error(`no address for ${name}`), { code: 'ENOTFOUND' });

@@ -1,6 +1,6 @@
 /** What every `Network` promises. The real and the simulated one run these tests. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Listener, Network, Socket } from '../../src/env/env.js';
+import type { Listener, Network, Socket } from '../../../src/shared/env/env.js';
 
 export interface NetworkHarness {
   readonly network: Network;

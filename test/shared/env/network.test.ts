@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
-import { NameResolver, systemNames } from '../../src/env/names.js';
-import { realNetwork } from '../../src/env/real-network.js';
-import { RealSocket } from '../../src/env/real-socket.js';
-import { certificateOf, issuer, tlsOf } from '../support/certificates.js';
+import { NameResolver, systemNames } from '../../../src/shared/env/names.js';
+import { realNetwork } from '../../../src/shared/env/real-network.js';
+import { RealSocket } from '../../../src/shared/env/real-socket.js';
+import { certificateOf, issuer, tlsOf } from '../../support/certificates.js';
 import { describeNetwork, onlyTls } from './network-contract.js';
 
 const DEADLINE_MS = 10_000;

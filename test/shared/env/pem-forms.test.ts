@@ -3,10 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { contextOf, pemTexts } from '../../src/client/tls.js';
-import { readCaCertificates, readCertAndKey } from '../../src/env/tls/credentials.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
-import { savedForms, unmarkedForms } from '../support/saved-forms.js';
+import { contextOf, pemTexts } from '../../../src/client/tls.js';
+import { readCaCertificates, readCertAndKey } from '../../../src/shared/env/tls/credentials.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
+import { savedForms, unmarkedForms } from '../../support/saved-forms.js';
 
 const folder = temporaryDirectory();
 afterAll(() => removeDirectory(folder));

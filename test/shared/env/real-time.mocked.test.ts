@@ -1,6 +1,6 @@
 import { uptime } from 'node:os';
 import { afterEach, expect, it, vi } from 'vitest';
-import { realClock } from '../../src/env/real-time.js';
+import { realClock } from '../../../src/shared/env/real-time.js';
 
 vi.mock('node:os', () => ({ uptime: vi.fn(() => performance.now() / 1_000) }));
 
@@ -22,7 +22,7 @@ it('a system that denies its uptime stops no node, and confirms no suspension', 
     throw new Error('uv_uptime returned EPERM');
   });
   vi.resetModules();
-  const { realClock: clock } = await import('../../src/env/real-time.js');
+  const { realClock: clock } = await import('../../../src/shared/env/real-time.js');
   const realWall = Date.now;
   vi.spyOn(Date, 'now').mockImplementation(() => realWall() + 3_600_000);
   expect(clock.elapsed()).toBeLessThanOrEqual(clock.monotonic());

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { DiskError } from '../../src/env/env.js';
-import { SimDisk } from '../../src/env/sim-disk.js';
-import { seeded } from '../sim/seeded.js';
+import { DiskError } from '../../../src/shared/env/env.js';
+import { SimDisk } from '../../../src/shared/env/sim-disk.js';
+import { seeded } from '../../testing/sim/seeded.js';
 import { diskContract, written } from './disk-contract.js';
 
 const later = (callback: () => void): void => queueMicrotask(callback);

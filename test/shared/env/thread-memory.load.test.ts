@@ -1,6 +1,6 @@
 /** In a process of its own: a thread ends its task when the resident memory of the whole process nears the limit. */
 import { expect, it, onTestFinished } from 'vitest';
-import { realThreads } from '../../dist/env/real-threads.js';
+import { realThreads } from '../../../dist/shared/env/real-threads.js';
 
 const module = new URL('./thread-task.mjs', import.meta.url).href;
 const { misbehave, meetFullProcess } = (await import(module)) as {

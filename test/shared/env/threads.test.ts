@@ -1,6 +1,6 @@
 /** Real threads. They start from the built files. */
 import { expect, it, onTestFinished } from 'vitest';
-import { realThreads } from '../../dist/env/real-threads.js';
+import { realThreads } from '../../../dist/shared/env/real-threads.js';
 
 const module = new URL('./thread-task.mjs', import.meta.url).href;
 const { misbehave } = (await import(module)) as { readonly misbehave: (how: string) => string };

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { Client } from '../../src/client/client.js';
-import { Cluster } from '../support/cluster.js';
+import { Client } from '../../../src/client/client.js';
+import { Cluster } from '../../support/cluster.js';
 
 it('a node that cannot measure its memory continues serving large values and long scripts', async () => {
   const failing = `const fail = () => { throw new Error('EMFILE') }; process.memoryUsage = Object.assign(fail, { rss: fail })`;

@@ -10,8 +10,8 @@ import {
   parseRequest,
   readJoinAnswer,
   readStatus,
-} from '../../src/protocol/cluster.js';
-import { sniff } from '../../src/protocol/connections/sniff.js';
+} from '../../../src/shared/protocol/cluster.js';
+import { sniff } from '../../../src/shared/protocol/connections/sniff.js';
 
 const identity = '00112233445566778899aabbccddeeff';
 const requests: readonly ClusterRequest[] = [

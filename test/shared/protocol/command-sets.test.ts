@@ -1,11 +1,11 @@
 /** A misspelled name in a set would never match, and nothing else would notice. */
 import { expect, it } from 'vitest';
-import { CommandSet, isNamed } from '../../src/protocol/command-sets/command-set.js';
-import * as execution from '../../src/protocol/command-sets/execution.js';
-import * as imports from '../../src/protocol/command-sets/import.js';
-import * as shell from '../../src/protocol/command-sets/shell.js';
-import { commands } from '../../src/protocol/commands.js';
-import { redisRows } from '../../src/protocol/redis-commands.js';
+import { CommandSet, isNamed } from '../../../src/shared/protocol/command-sets/command-set.js';
+import * as execution from '../../../src/shared/protocol/command-sets/execution.js';
+import * as imports from '../../../src/shared/protocol/command-sets/import.js';
+import * as shell from '../../../src/shared/protocol/command-sets/shell.js';
+import { commands } from '../../../src/shared/protocol/commands.js';
+import { redisRows } from '../../../src/shared/protocol/redis-commands.js';
 
 const onlyInRedis = ['migrate', 'psync', 'sync', 'replconf'];
 

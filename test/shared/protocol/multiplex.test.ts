@@ -1,7 +1,7 @@
 /** The parser of the frames that a client sends on a shared socket. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { FrameParser } from '../../src/protocol/connections/multiplex.js';
+import { FrameParser } from '../../../src/shared/protocol/connections/multiplex.js';
 
 /** Returns the heads, each followed by its input, and `invalid` after a refusal. */
 function parse(chunks: readonly Uint8Array[]): string {

@@ -1,12 +1,12 @@
 /** What the recorded replies of `COMMAND DOCS` in test/redis/cases do not hold. */
 import { expect, it } from 'vitest';
-import { encode } from '../../src/commands/replies/reply.js';
-import { docsOf, helpOf } from '../../src/commands/table/docs.js';
-import { redisCommands, redisRows } from '../../src/protocol/redis-commands.js';
-import { argumentsIn } from '../../src/protocol/redis-usage.js';
-import { subcommandTables } from '../../src/server/commands/help.js';
-import { readCases } from '../redis/fixtures.js';
-import { elementsOf, withoutSentences } from '../redis/replies.js';
+import { encode } from '../../../src/execution/commands/replies/reply.js';
+import { docsOf, helpOf } from '../../../src/execution/commands/table/docs.js';
+import { subcommandTables } from '../../../src/node/server/commands/help.js';
+import { redisCommands, redisRows } from '../../../src/shared/protocol/redis-commands.js';
+import { argumentsIn } from '../../../src/shared/protocol/redis-usage.js';
+import { readCases } from '../../redis/fixtures.js';
+import { elementsOf, withoutSentences } from '../../redis/replies.js';
 
 it('the help table has a row for exactly the subcommands that the node handles', () => {
   const rows = redisCommands

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { isSupportedPeer, RELEASE } from '../../src/protocol/release.js';
+import { isSupportedPeer, RELEASE } from '../../../src/shared/protocol/release.js';
 
 it.each([
   ['package.json', /"version": "(.*)"/],
@@ -10,7 +10,7 @@ it.each([
   ['docs/install.md', /distributed-([\d.]+)\.tgz/],
   ['docs/deploying.md', /distributed-([\d.]+)\.tgz/],
 ])('%s names this release', (file, pattern) => {
-  expect(pattern.exec(readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8'))?.[1]).toBe(RELEASE);
+  expect(pattern.exec(readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8'))?.[1]).toBe(RELEASE);
 });
 
 it('members may run 0.13 and later releases', () => {

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { PEER_MAGIC, SNIFF_BYTES, sniff } from '../../src/protocol/connections/sniff.js';
-import { lineCommands as commands } from '../../src/protocol/line-commands.js';
-import { PEER_MAGIC as TRANSPORT_MAGIC } from '../../src/transport/transport.js';
+import { PEER_MAGIC as TRANSPORT_MAGIC } from '../../../src/core/transport/transport.js';
+import { PEER_MAGIC, SNIFF_BYTES, sniff } from '../../../src/shared/protocol/connections/sniff.js';
+import { lineCommands as commands } from '../../../src/shared/protocol/line-commands.js';
 
 const latin1 = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'latin1'));
 const kind = (text: string): string => sniff(latin1(text)).kind;

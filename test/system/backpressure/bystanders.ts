@@ -1,9 +1,9 @@
 /** An application that works beside one slow client: a lock, a BullMQ queue, and replies of ordinary size. */
 import { deepStrictEqual, ok } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '../../src/client/client.js';
+import { connect } from '../../../src/client/client.js';
+import { until } from '../../support/cluster.js';
 import { load } from '../soak/packages.js';
-import { until } from '../support/cluster.js';
 import { type Ports, withClient } from './cases.js';
 import { bulk, MIB, resp, TcpClient, times } from './clients.js';
 

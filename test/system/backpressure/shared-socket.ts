@@ -1,9 +1,9 @@
 /** A proxy that turns each of its connections into a virtual one, so that any case can run on a shared socket. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { Connection } from '../../src/client/connection.js';
-import { Multiplexer } from '../../src/client/core/multiplexer.js';
-import { realPlatform } from '../../src/client/core/real-platform.js';
+import { Connection } from '../../../src/client/connection.js';
+import { Multiplexer } from '../../../src/client/core/multiplexer.js';
+import { realPlatform } from '../../../src/client/core/real-platform.js';
 
 const newline = Buffer.from('\n');
 

@@ -17,7 +17,7 @@ import {
   residentBytes,
   runProgram,
   until,
-} from '../support/cluster.js';
+} from '../../support/cluster.js';
 
 const [MIB, GIB] = [1024 ** 2, 1024 ** 3];
 const isFull = process.env.FULL_SIZE === '1';

@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
-import { runBank } from '../support/bank.js';
-import { Cluster } from '../support/cluster.js';
-import { soak } from '../support/soak.js';
+import { runBank } from '../../support/bank.js';
+import { Cluster } from '../../support/cluster.js';
+import { soak } from '../../support/soak.js';
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());

@@ -3,7 +3,7 @@
  * measure the machine: without gates (assembly/front/txn/gates.ts) some forty fail for each that succeeds.
  */
 import { expect, it } from 'vitest';
-import { Cluster, type NodePlace } from '../support/cluster.js';
+import { Cluster, type NodePlace } from '../../support/cluster.js';
 
 const CLIENTS = 60;
 const COMMITS = 3;

@@ -3,7 +3,7 @@
  * to its successor's messages. So this one loses its links, and its election timeout outlasts the test.
  */
 import { expect, it, onTestFinished } from 'vitest';
-import { Cluster, freePort, hangMs, NodePlace, until } from '../support/cluster.js';
+import { Cluster, freePort, hangMs, NodePlace, until } from '../../support/cluster.js';
 import { LinkRelays } from './link-relay.js';
 
 async function ask(node: NodePlace, line: string): Promise<string> {

@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
-import { Cluster } from '../support/cluster.js';
-import { runDurability } from '../support/durability.js';
-import { soak } from '../support/soak.js';
+import { Cluster } from '../../support/cluster.js';
+import { runDurability } from '../../support/durability.js';
+import { soak } from '../../support/soak.js';
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());

@@ -3,10 +3,10 @@
  * for ten minutes and kills 50 leaders. Here it gets five million writes, and loses a few.
  */
 import { afterEach, describe, expect, it } from 'vitest';
-import { type LoadOptions, runLoad } from '../../src/bench/load.js';
-import { Cluster, directoryBytes, residentBytes } from '../support/cluster.js';
-import { runDurability } from '../support/durability.js';
-import { soak } from '../support/soak.js';
+import { type LoadOptions, runLoad } from '../../../src/apps/bench/load.js';
+import { Cluster, directoryBytes, residentBytes } from '../../support/cluster.js';
+import { runDurability } from '../../support/durability.js';
+import { soak } from '../../support/soak.js';
 
 let cluster: Cluster | undefined;
 afterEach(async () => {

@@ -1,8 +1,8 @@
 import { afterEach, expect, it } from 'vitest';
-import { ClusterClient } from '../../src/cli/shell/cluster-client.js';
-import { parseAddress } from '../../src/client/address.js';
-import { Cluster, hangMs, until } from '../support/cluster.js';
-import { soak } from '../support/soak.js';
+import { ClusterClient } from '../../../src/cli/shell/cluster-client.js';
+import { parseAddress } from '../../../src/client/address.js';
+import { Cluster, hangMs, until } from '../../support/cluster.js';
+import { soak } from '../../support/soak.js';
 
 let cluster: Cluster | undefined;
 let session: ClusterClient | undefined;

@@ -14,8 +14,8 @@ import {
   type Status,
   temporaryDirectory,
   until,
-} from '../support/cluster.js';
-import { exchange } from '../support/line-client.js';
+} from '../../support/cluster.js';
+import { exchange } from '../../support/line-client.js';
 
 const clusters: Cluster[] = [];
 const places: NodePlace[] = [];

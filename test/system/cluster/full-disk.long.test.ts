@@ -1,14 +1,14 @@
 /**
  * Full disks of real processes. Each node has a small file system of its own (test/support/small-disk.ts), which the
- * test fills and empties under load. test/replica/health/free-space.long.test.ts uses simulated disks at every
+ * test fills and empties under load. test/core/replica/health/free-space.long.test.ts uses simulated disks at every
  * moment. This test shows that real systems report a full disk in the same way.
  */
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Cluster, type NodePlace, until } from '../support/cluster.js';
-import type { LineClient } from '../support/line-client.js';
-import { SmallDisk } from '../support/small-disk.js';
+import { Cluster, type NodePlace, until } from '../../support/cluster.js';
+import type { LineClient } from '../../support/line-client.js';
+import { SmallDisk } from '../../support/small-disk.js';
 
 const disks = new Map<number, SmallDisk>();
 let cluster: Cluster | undefined;

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it } from 'vitest';
-import { runLoad } from '../../src/bench/load.js';
-import { Cluster, type NodePlace, residentBytes, runProgram, until } from '../support/cluster.js';
+import { runLoad } from '../../../src/apps/bench/load.js';
+import { Cluster, type NodePlace, residentBytes, runProgram, until } from '../../support/cluster.js';
 
 let cluster: Cluster | undefined;
 afterEach(async () => {
@@ -27,7 +27,7 @@ describe('distributed bench cluster', () => {
 });
 
 describe('the JavaScript heap', () => {
-  const probe = fileURLToPath(new URL('../support/heap-probe.mjs', import.meta.url));
+  const probe = fileURLToPath(new URL('../../support/heap-probe.mjs', import.meta.url));
   // No command makes an object. What remains is a command's share of the objects of its batch: entry, messages, writes
   // and turns.
   const limit = 64;

@@ -1,8 +1,8 @@
 import { afterEach, expect, it } from 'vitest';
-import { checkLinearizable } from '../../tools/sim/check/linearizability.js';
-import { Cluster } from '../support/cluster.js';
-import { recordHistory } from '../support/history.js';
-import { soak } from '../support/soak.js';
+import { checkLinearizable } from '../../../tools/sim/check/linearizability.js';
+import { Cluster } from '../../support/cluster.js';
+import { recordHistory } from '../../support/history.js';
+import { soak } from '../../support/soak.js';
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { freePort, type NodePlace } from '../support/cluster.js';
+import { freePort, type NodePlace } from '../../support/cluster.js';
 
 const hex = (port: number): string => `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
 

@@ -2,11 +2,11 @@
 
 import type { Socket } from 'node:net';
 import { expect, onTestFinished } from 'vitest';
-import { runLoad } from '../../src/bench/load.js';
-import { median } from '../../src/bench/statistics.js';
-import { Client } from '../../src/client/client.js';
-import { dial } from '../../src/client/tls.js';
-import { Cluster } from '../support/cluster.js';
+import { runLoad } from '../../../src/apps/bench/load.js';
+import { median } from '../../../src/apps/bench/statistics.js';
+import { Client } from '../../../src/client/client.js';
+import { dial } from '../../../src/client/tls.js';
+import { Cluster } from '../../support/cluster.js';
 
 const PAGE = 1_000;
 const READERS = 20;

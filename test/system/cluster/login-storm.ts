@@ -5,9 +5,9 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createSecureContext, type TLSSocket } from 'node:tls';
 import { afterAll, afterEach, beforeAll } from 'vitest';
-import '../support/encrypted.js';
-import { sendAcl } from '../../src/cli/admin/user.js';
-import { Cluster, type ClusterOptions, type NodePlace } from '../support/cluster.js';
+import '../../support/encrypted.js';
+import { sendAcl } from '../../../src/cli/admin/user.js';
+import { Cluster, type ClusterOptions, type NodePlace } from '../../support/cluster.js';
 
 const users = Array.from({ length: 20 }, (_, i) => ({ name: `user${i}`, password: `password ${i}` }));
 const crowd = 1_000;

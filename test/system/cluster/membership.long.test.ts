@@ -1,10 +1,10 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { ClusterClient } from '../../src/cli/shell/cluster-client.js';
-import { parseAddress } from '../../src/client/address.js';
-import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
-import { exchange, type LineClient } from '../support/line-client.js';
+import { ClusterClient } from '../../../src/cli/shell/cluster-client.js';
+import { parseAddress } from '../../../src/client/address.js';
+import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
+import { exchange, type LineClient } from '../../support/line-client.js';
 
 const places: NodePlace[] = [];
 const folders: string[] = [];
@@ -165,7 +165,7 @@ describe('nodes that are started one by one', () => {
     expect(await cluster(four, 'transfer', `${to.id}`)).toMatchObject({ code: 0, stdout: `node ${to.id} leads\n` });
     await leaderOf([to, other, four]);
     await load.goesOn();
-    // test/server/stop.test.ts checks the transfer of the leadership, in simulated time.
+    // test/node/server/stop.test.ts checks the transfer of the leadership, in simulated time.
     expect(await to.terminate()).toEqual({ code: 0, signal: null });
     await leaderOf([other, four]);
     await load.goesOn();

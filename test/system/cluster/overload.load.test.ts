@@ -1,7 +1,7 @@
 /** More work than a cluster can do: clients get definite errors in time, and memory stays bounded. */
 import { afterAll, expect, it } from 'vitest';
-import { runLoad } from '../../src/bench/load.js';
-import { Cluster, residentBytes, until } from '../support/cluster.js';
+import { runLoad } from '../../../src/apps/bench/load.js';
+import { Cluster, residentBytes, until } from '../../support/cluster.js';
 
 let cluster: Cluster | undefined;
 afterAll(() => cluster?.stop());

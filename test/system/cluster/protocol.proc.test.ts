@@ -1,13 +1,13 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { commands } from '../../src/protocol/commands.js';
-import { encodeHello } from '../../src/transport/codec.js';
-import { FrameFlag, FrameKind, FrameWriter, greeting } from '../../src/transport/frame.js';
-import { plainCrc32c } from '../log/crc32c.js';
-import { Cluster, type NodePlace, runProgram, until } from '../support/cluster.js';
-import { dial, exchange } from '../support/line-client.js';
-import { netcat } from '../support/netcat.js';
-import { transcript } from '../support/transcript.js';
-import { writtenBy } from '../transport/support.js';
+import { encodeHello } from '../../../src/core/transport/codec.js';
+import { FrameFlag, FrameKind, FrameWriter, greeting } from '../../../src/core/transport/frame.js';
+import { commands } from '../../../src/shared/protocol/commands.js';
+import { plainCrc32c } from '../../core/log/crc32c.js';
+import { writtenBy } from '../../core/transport/support.js';
+import { Cluster, type NodePlace, runProgram, until } from '../../support/cluster.js';
+import { dial, exchange } from '../../support/line-client.js';
+import { netcat } from '../../support/netcat.js';
+import { transcript } from '../../support/transcript.js';
 
 let cluster: Cluster;
 beforeAll(async () => {

@@ -1,15 +1,15 @@
 /**
  * Data directories of released programs. Every later program opens them and goes on with what is in them.
- * test/released/README.md describes the files.
+ * test/system/released/README.md describes the files.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { Client, connect, defineTable, unchecked } from '../../src/client/client.js';
-import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
-import { request } from '../redis/fixtures.js';
-import { RespConnection } from '../redis/play.js';
+import { Client, connect, defineTable, unchecked } from '../../../src/client/client.js';
+import { type RespValue, respValue } from '../../../src/shared/protocol/resp-client.js';
+import { request } from '../../redis/fixtures.js';
+import { RespConnection } from '../../redis/play.js';
 import {
   freePort,
   hangMs,
@@ -19,8 +19,8 @@ import {
   type Status,
   temporaryDirectory,
   until,
-} from '../support/cluster.js';
-import { released, releases, unpack } from '../support/released.js';
+} from '../../support/cluster.js';
+import { released, releases, unpack } from '../../support/released.js';
 
 type Person = { id: string; mail: string; team: string; rank: string | number | boolean | null };
 

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { Cluster, hangMs } from '../support/cluster.js';
+import { Cluster, hangMs } from '../../support/cluster.js';
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { Client } from '../../src/client/client.js';
+import { Client } from '../../../src/client/client.js';
 import {
   Cluster,
   freePort,
@@ -12,9 +12,9 @@ import {
   runProgram,
   temporaryDirectory,
   until,
-} from '../support/cluster.js';
-import type { LineClient } from '../support/line-client.js';
-import { released, releases, unpack } from '../support/released.js';
+} from '../../support/cluster.js';
+import type { LineClient } from '../../support/line-client.js';
+import { released, releases, unpack } from '../../support/released.js';
 
 const deadlineMs = 90_000;
 const password = 'a password of the tests';

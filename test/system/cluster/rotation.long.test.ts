@@ -5,13 +5,13 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type CertificateAndKey, makeCa } from '../../src/cli/admin/certificates.js';
-import { sendAcl } from '../../src/cli/admin/user.js';
-import type { CredentialFiles } from '../../src/env/tls/credentials.js';
-import { nodeUri } from '../../src/protocol/certificate-names.js';
-import { certificateOf, filesOf, issuer } from '../support/certificates.js';
-import { Cluster, type NodePlace, until } from '../support/cluster.js';
-import { LineClient } from '../support/line-client.js';
+import { type CertificateAndKey, makeCa } from '../../../src/cli/admin/certificates.js';
+import { sendAcl } from '../../../src/cli/admin/user.js';
+import type { CredentialFiles } from '../../../src/shared/env/tls/credentials.js';
+import { nodeUri } from '../../../src/shared/protocol/certificate-names.js';
+import { certificateOf, filesOf, issuer } from '../../support/certificates.js';
+import { Cluster, type NodePlace, until } from '../../support/cluster.js';
+import { LineClient } from '../../support/line-client.js';
 
 const workers = 4;
 /** A client goes to the next node after this many writes, so that it logs in again and again. */

@@ -1,8 +1,8 @@
 /** Orders that pass through a transaction, an outbox, `consume`, a list and `blpop`. No call may fail. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import type { Db } from '../../src/client/client.js';
-import { hangMs, until } from '../support/cluster.js';
+import type { Db } from '../../../src/client/client.js';
+import { hangMs, until } from '../../support/cluster.js';
 
 export class ShopLoad {
   readonly #delivered: string[] = [];

@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { Cluster, directoryBytes, until } from '../support/cluster.js';
+import { Cluster, directoryBytes, until } from '../../support/cluster.js';
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());

@@ -5,8 +5,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { type Db, defineTable, unchecked, type Worker } from '../../src/client/client.js';
-import { hangMs, until } from '../support/cluster.js';
+import { type Db, defineTable, unchecked, type Worker } from '../../../src/client/client.js';
+import { hangMs, until } from '../../support/cluster.js';
 
 const Tickets = defineTable('tickets', {
   schema: unchecked<{ id: string; number: string }>(),

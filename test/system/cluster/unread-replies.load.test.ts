@@ -1,7 +1,7 @@
 /** The resident memory of a follower whose clients do not read their replies. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, residentBytes, until } from '../support/cluster.js';
-import { dial, exchange } from '../support/line-client.js';
+import { Cluster, residentBytes, until } from '../../support/cluster.js';
+import { dial, exchange } from '../../support/line-client.js';
 
 let cluster: Cluster;
 beforeAll(async () => {

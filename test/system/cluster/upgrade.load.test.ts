@@ -1,8 +1,8 @@
 /** Programs of the last release, on nodes that have been upgraded. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { Cluster, program, runProgram } from '../support/cluster.js';
-import { buildLastRelease } from '../support/released.js';
+import { Cluster, program, runProgram } from '../../support/cluster.js';
+import { buildLastRelease } from '../../support/released.js';
 
 const script = [
   '# a comment\n\nFLUSHALL\nMSET a 1 b 2\r\nHSET\th\tf\tv',

@@ -4,8 +4,8 @@ import { writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { issue, makeCa } from '../../src/cli/admin/certificates.js';
-import { freePort, until } from '../support/cluster.js';
+import { issue, makeCa } from '../../../src/cli/admin/certificates.js';
+import { freePort, until } from '../../support/cluster.js';
 import { find, Process } from './programs.js';
 
 const controllers = 'statefulset,job,cronjob,disruption,garbagecollector,serviceaccount,pvc-protection';

@@ -3,8 +3,8 @@ import { cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { freePort, temporaryDirectory, until } from '../support/cluster.js';
-import { read, root } from '../support/sources.js';
+import { freePort, temporaryDirectory, until } from '../../support/cluster.js';
+import { read, root } from '../../support/sources.js';
 import { startProxy } from './haproxy.js';
 import { documented, find, installProgram, networkOf, Process, pathWith, shell } from './programs.js';
 

@@ -4,11 +4,11 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { faults, started } from '../redis/failover/documented.js';
-import { Cluster, freePort, runProgram, until } from '../support/cluster.js';
-import { networkOf, ownNetwork } from '../support/containers.js';
-import { LineClient } from '../support/line-client.js';
-import { root } from '../support/sources.js';
+import { faults, started } from '../../redis/failover/documented.js';
+import { Cluster, freePort, runProgram, until } from '../../support/cluster.js';
+import { networkOf, ownNetwork } from '../../support/containers.js';
+import { LineClient } from '../../support/line-client.js';
+import { root } from '../../support/sources.js';
 import { idOf, preferredLeader, startProxy } from './haproxy.js';
 import type { Process } from './programs.js';
 

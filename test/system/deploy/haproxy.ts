@@ -1,9 +1,9 @@
 /** Runs HAProxy with deploy/haproxy.cfg, whose addresses become those of a test. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Cluster, freePort, type NodePlace, until } from '../support/cluster.js';
-import { LineClient } from '../support/line-client.js';
-import { read } from '../support/sources.js';
+import { type Cluster, freePort, type NodePlace, until } from '../../support/cluster.js';
+import { LineClient } from '../../support/line-client.js';
+import { read } from '../../support/sources.js';
 import { Process, pathWith } from './programs.js';
 
 export interface Backend {

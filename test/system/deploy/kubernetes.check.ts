@@ -3,10 +3,10 @@ import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { issue } from '../../src/cli/admin/certificates.js';
-import { Client } from '../../src/client/client.js';
-import { freePort, temporaryDirectory, until } from '../support/cluster.js';
-import { root } from '../support/sources.js';
+import { issue } from '../../../src/cli/admin/certificates.js';
+import { Client } from '../../../src/client/client.js';
+import { freePort, temporaryDirectory, until } from '../../support/cluster.js';
+import { root } from '../../support/sources.js';
 import { ControlPlane } from './control-plane.js';
 import { Kubelet, type Running } from './kubelet.js';
 import { documented, find, installProgram, pathWith, shell, writeScript } from './programs.js';
@@ -23,7 +23,7 @@ let port: number;
 /** Every call of kubectl and helm names the test's own kubeconfig. Only the ports differ from the chart's defaults. */
 function installTools(httpPort: number): void {
   const own = `--kubeconfig '${plane.kubeconfig}'`;
-  const exec = `[ "$1" = exec ] && shift && exec node '${join(root, 'test/deploy/exec.mjs')}' '${pods}' "$@"`;
+  const exec = `[ "$1" = exec ] && shift && exec node '${join(root, 'test/system/deploy/exec.mjs')}' '${pods}' "$@"`;
   writeScript(join(bin, 'kubectl'), `${exec}\nexec '${find('kubectl')}' ${own} "$@"`);
   const ports = `[ "$1" = install ] && set -- "$@" --set port=${port},httpPort=${httpPort}`;
   writeScript(join(bin, 'helm'), `${ports}\nexec '${find('helm')}' ${own} "$@"`);

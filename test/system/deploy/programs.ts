@@ -2,8 +2,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { watchOver } from '../support/cluster.js';
-import { read, root } from '../support/sources.js';
+import { watchOver } from '../../support/cluster.js';
+import { read, root } from '../../support/sources.js';
 
 const conda = (name: string): string => `micromamba install -c conda-forge ${name}`;
 const installations = {
@@ -100,7 +100,7 @@ export function documented(heading: string): readonly string[] {
 
 /** The variables that give a process the network of a container: see network.cjs. */
 export const networkOf = (address: string, hostsFile: string): Record<string, string> => ({
-  NODE_OPTIONS: `--require "${join(root, 'test/deploy/network.cjs')}"`,
+  NODE_OPTIONS: `--require "${join(root, 'test/system/deploy/network.cjs')}"`,
   CONTAINER_ADDRESS: address,
   CONTAINER_HOSTS: hostsFile,
 });

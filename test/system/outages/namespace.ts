@@ -1,7 +1,7 @@
 /** A Linux namespace that a sleeping process holds, so that its mounts, links and rules cannot outlive the test. */
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { until, watchOver } from '../support/cluster.js';
+import { until, watchOver } from '../../support/cluster.js';
 
 export function requireRoot(purpose: string): void {
   if (process.getuid?.() !== 0) throw new Error(`this test needs root on Linux, to ${purpose}; run it with sudo`);

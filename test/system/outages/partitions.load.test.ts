@@ -5,13 +5,13 @@
 import { readlinkSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
-import { checkLinearizable } from '../../tools/sim/check/linearizability.js';
-import { Cluster, type NodePlace, runProgram, until } from '../support/cluster.js';
-import { verifyAll, Writer } from '../support/durability.js';
-import { Recorder } from '../support/recorder.js';
-import { Gate, RoamingClient } from '../support/roaming-client.js';
-import { soak } from '../support/soak.js';
-import { root } from '../support/sources.js';
+import { checkLinearizable } from '../../../tools/sim/check/linearizability.js';
+import { Cluster, type NodePlace, runProgram, until } from '../../support/cluster.js';
+import { verifyAll, Writer } from '../../support/durability.js';
+import { Recorder } from '../../support/recorder.js';
+import { Gate, RoamingClient } from '../../support/roaming-client.js';
+import { soak } from '../../support/soak.js';
+import { root } from '../../support/sources.js';
 import { requireRoot } from './namespace.js';
 import { createHosts, drop, type Host, heal } from './network.js';
 

@@ -1,9 +1,9 @@
 /** Unlike a kill, a power cut also discards the page cache, so it shows whether the nodes really sync. */
 import { expect, it, onTestFailed, onTestFinished } from 'vitest';
-import { Cluster, until } from '../support/cluster.js';
-import { verifyAll, Writer } from '../support/durability.js';
-import { Gate } from '../support/roaming-client.js';
-import { soak } from '../support/soak.js';
+import { Cluster, until } from '../../support/cluster.js';
+import { verifyAll, Writer } from '../../support/durability.js';
+import { Gate } from '../../support/roaming-client.js';
+import { soak } from '../../support/soak.js';
 import { LoopDisk } from './loop-disk.js';
 import { createNamespace, requireRoot } from './namespace.js';
 

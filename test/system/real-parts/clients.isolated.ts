@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.js';
-import { Cluster, hangMs, runProgram, until } from '../support/cluster.js';
-import { read, root } from '../support/sources.js';
+import { connect } from '../../../src/client/client.js';
+import { Cluster, hangMs, runProgram, until } from '../../support/cluster.js';
+import { read, root } from '../../support/sources.js';
 import { system, workplace } from './support.js';
 
 const pushers = ['redis-py', 'redis-rb', 'predis', 'phpredis', 'ioredis', 'node-redis'];
@@ -22,11 +22,11 @@ const partition = `table inet partition {
 function startClients(start: ReturnType<typeof workplace>['start'], password: string) {
   const inSystem = (file: string, ...command: string[]) => ({
     command: ['chroot', system, ...command],
-    input: read(`test/real-parts/clients/${file}`),
+    input: read(`test/system/real-parts/clients/${file}`),
   });
   const python = inSystem('redis-py.py', 'python3', '-');
   const php = inSystem('php.php', 'php', '--');
-  const node = { command: [process.execPath, join(root, 'test/real-parts/clients/node.mjs')], input: '' };
+  const node = { command: [process.execPath, join(root, 'test/system/real-parts/clients/node.mjs')], input: '' };
   const programs = {
     ...{ 'redis-py': python, subscriber: python, blpop: python, 'redis-rb': inSystem('redis-rb.rb', 'ruby', '-') },
     ...{ predis: php, phpredis: php, ioredis: node, 'node-redis': node, bullmq: node },

@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { Cluster, until } from '../support/cluster.js';
-import { read } from '../support/sources.js';
+import { Cluster, until } from '../../support/cluster.js';
+import { read } from '../../support/sources.js';
 import { workplace } from './support.js';
 
 type Panel = { title: string; targets: { expr: string }[] };

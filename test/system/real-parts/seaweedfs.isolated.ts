@@ -4,8 +4,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.js';
-import { Cluster, hangMs, Program, runProgram, until } from '../support/cluster.js';
+import { connect } from '../../../src/client/client.js';
+import { Cluster, hangMs, Program, runProgram, until } from '../../support/cluster.js';
 import { workplace } from './support.js';
 
 const endpoint = 'http://127.0.0.1:8333';

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
+import { root } from '../../support/sources.js';
 import { Process, shell } from '../deploy/programs.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
-import { root } from '../support/sources.js';
 
 export const parts = process.env.REAL_PARTS!;
 /** Debian 13 with Node.js 24, systemd and Redis clients. */

@@ -1,9 +1,9 @@
 /** The faults of the soak test. They come one at a time, so a majority always keeps its data. */
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseAddress } from '../../src/client/address.js';
-import { askCluster } from '../../src/client/cluster.js';
-import type { NodePlace } from '../support/cluster.js';
+import { parseAddress } from '../../../src/client/address.js';
+import { askCluster } from '../../../src/client/cluster.js';
+import type { NodePlace } from '../../support/cluster.js';
 import { limitsMiB, type Nodes } from './nodes.js';
 import { type Fault, MIB, pick, slowdown, type Task, timeoutMs } from './task.js';
 

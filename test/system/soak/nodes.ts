@@ -2,12 +2,12 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClusterOptions, type NodePlace, unbundledProgram, until } from '../support/cluster.js';
+import { type ClusterOptions, type NodePlace, unbundledProgram, until } from '../../support/cluster.js';
 import { MIB, type Task, timeoutMs } from './task.js';
 
 const memoryMiB = 512;
 const container = `data:text/javascript,${encodeURIComponent(`process.constrainedMemory = () => ${memoryMiB * MIB}`)}`;
-const spilling = new URL('../support/spilling.mjs', import.meta.url).href;
+const spilling = new URL('../../support/spilling.mjs', import.meta.url).href;
 /** Less than 32 MiB apart, so that writes wait for evictions instead of failing. */
 export const limitsMiB = [80, 56] as const;
 /** Without `g` and `$`, so that plain writes stay in the kernel. */

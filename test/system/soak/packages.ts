@@ -1,9 +1,9 @@
 /** The packages of test/redis, connected as the manual advises. */
 import { createRequire } from 'node:module';
-import { ioredisOptions } from '../../src/client/client.js';
+import { ioredisOptions } from '../../../src/client/client.js';
 import type { Task } from './task.js';
 
-export const load = createRequire(new URL('../redis/package.json', import.meta.url));
+export const load = createRequire(new URL('../../redis/package.json', import.meta.url));
 
 /** By default a client that follows the leader, and sends nothing twice. */
 export function ioredis(task: Task, options: object = ioredisOptions(task.scene.addresses)) {

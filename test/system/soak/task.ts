@@ -1,7 +1,7 @@
 /** What each part of the soak test works with: paced loops, and a record of what it did and checked. */
 import { cpus, loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cluster, type NodePlace, until } from '../support/cluster.js';
+import { type Cluster, type NodePlace, until } from '../../support/cluster.js';
 
 export const MIB = 1024 ** 2;
 /** How long anything may take on a healthy cluster. It ends a hang, and does not measure speed. */

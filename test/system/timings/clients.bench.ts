@@ -2,12 +2,12 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { beforeAll, it, onTestFinished } from 'vitest';
+import { expectFailover, faults, javaScript, started } from '../../redis/failover/documented.js';
+import { Load, programs } from '../../redis/failover/writers.js';
+import { largeCases } from '../../redis/large-cases.js';
+import { newestVersion } from '../../redis/server.js';
+import { type ClusterOptions, freePort } from '../../support/cluster.js';
 import { preferredLeader, startProxy } from '../deploy/haproxy.js';
-import { expectFailover, faults, javaScript, started } from '../redis/failover/documented.js';
-import { Load, programs } from '../redis/failover/writers.js';
-import { largeCases } from '../redis/large-cases.js';
-import { newestVersion } from '../redis/server.js';
-import { type ClusterOptions, freePort } from '../support/cluster.js';
 import { report, startCluster } from './measure.js';
 
 const node = async (...args: readonly string[]) => (await promisify(execFile)(process.execPath, args)).stdout;

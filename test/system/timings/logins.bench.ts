@@ -2,7 +2,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
-import { median } from '../../src/bench/statistics.js';
+import { median } from '../../../src/apps/bench/statistics.js';
 import {
   disconnectAll,
   passwordOf,

@@ -1,6 +1,6 @@
 /** What the timing benchmarks share. */
 import { expect, onTestFinished } from 'vitest';
-import { Cluster, type ClusterOptions } from '../support/cluster.js';
+import { Cluster, type ClusterOptions } from '../../support/cluster.js';
 
 /** Prints a measurement beside its target. A slow machine misses targets with any version, so a miss fails nothing. */
 export function report(what: string, figure: number, target: number): void {

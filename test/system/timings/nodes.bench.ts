@@ -2,11 +2,11 @@
 import { execFileSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { runLoad } from '../../src/bench/load.js';
+import { runLoad } from '../../../src/apps/bench/load.js';
+import { cpuMillis } from '../../support/cluster.js';
+import { runDurability } from '../../support/durability.js';
+import { root } from '../../support/sources.js';
 import { listBesideWrites } from '../cluster/listing.js';
-import { cpuMillis } from '../support/cluster.js';
-import { runDurability } from '../support/durability.js';
-import { root } from '../support/sources.js';
 import { elapsedMs, keptTo, report, startCluster } from './measure.js';
 
 const node = (...args: readonly string[]) => execFileSync(process.execPath, args, { cwd: root, encoding: 'utf8' });
@@ -16,7 +16,7 @@ it('prepare.mjs in a built clone', async () => {
 });
 
 it('test server', () => {
-  const code = `import { startTestServer } from './dist/test-server/test-server.js';
+  const code = `import { startTestServer } from './dist/testing/test-server/test-server.js';
     const times = [performance.now()];
     const server = await startTestServer();
     times.push(performance.now());

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
-import { type NodePlace, until } from '../support/cluster.js';
-import type { LineClient } from '../support/line-client.js';
+import { type NodePlace, until } from '../../support/cluster.js';
+import type { LineClient } from '../../support/line-client.js';
 import { keptTo, report, startCluster } from './measure.js';
 
 /**
@@ -72,7 +72,7 @@ async function untilRemoved(node: NodePlace): Promise<void> {
 }
 
 it('event loop stalls with a million keys', async () => {
-  const probe = fileURLToPath(new URL('../support/loop-probe.mjs', import.meta.url));
+  const probe = fileURLToPath(new URL('../../support/loop-probe.mjs', import.meta.url));
   const cluster = await startCluster({ nodeArgs: ['--import', probe], ipc: true });
   const leader = await cluster.leader();
   const client = await leader.connect();

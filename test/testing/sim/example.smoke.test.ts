@@ -27,7 +27,7 @@ it('the application sells no seat twice when the leader loses power', async () =
 
 it('docs/guides/simulation.md shows this code', () => {
   const shown = /```ts\n(import type \{ Db \}[\s\S]*?)```/.exec(readFileSync('docs/guides/simulation.md', 'utf8'))![1]!;
-  const here = readFileSync('test/sim/example.smoke.test.ts', 'utf8');
+  const here = readFileSync('test/testing/sim/example.smoke.test.ts', 'utf8');
   const body = shown.slice(shown.indexOf('/** The application'));
   expect(body.length).toBeGreaterThan(600);
   expect(here).toContain(body);

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Network, Socket } from '../../src/env/env.js';
-import { calm } from '../../src/sim/network.js';
-import { withTls } from '../../src/sim/tls.js';
-import { type SimHost, World } from '../../src/sim/world.js';
-import { describeNetwork, type NetworkHarness, onlyTls } from '../env/network-contract.js';
+import type { Network, Socket } from '../../../src/shared/env/env.js';
+import { calm } from '../../../src/testing/sim/network.js';
+import { withTls } from '../../../src/testing/sim/tls.js';
+import { type SimHost, World } from '../../../src/testing/sim/world.js';
+import { describeNetwork, type NetworkHarness, onlyTls } from '../../shared/env/network-contract.js';
 
 const simulated = (withNetwork: (network: Network) => Network) => (): NetworkHarness => {
   const world = new World(1);

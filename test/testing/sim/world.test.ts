@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { Disk, Env } from '../../src/env/env.js';
-import { SimNode } from '../../src/sim/cluster.js';
-import { SeededRandom } from '../../src/sim/random.js';
-import { type SimHost, World } from '../../src/sim/world.js';
+import type { Disk, Env } from '../../../src/shared/env/env.js';
+import { SimNode } from '../../../src/testing/sim/cluster.js';
+import { SeededRandom } from '../../../src/testing/sim/random.js';
+import { type SimHost, World } from '../../../src/testing/sim/world.js';
 
 const noDisk = {} as Disk;
 

@@ -1,7 +1,7 @@
 /** `distributed --ephemeral`, on real processes. */
 import { readdirSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort, Program, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
+import { freePort, Program, removeDirectory, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
 import { redis } from './support.js';
 
 function launch(args: readonly string[], env = {}) {

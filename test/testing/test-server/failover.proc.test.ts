@@ -1,6 +1,6 @@
 /** A test server of several nodes, whose leader is killed or frozen. */
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.js';
+import { connect } from '../../../src/client/client.js';
 import { clientOf, redis, started } from './support.js';
 
 const at = (address: string) => ({ url: `redis://${address}` });

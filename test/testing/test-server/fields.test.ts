@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { parseAddress } from '../../src/client/address.js';
-import { TestCluster } from '../../src/test-server/cluster.js';
-import { request } from '../redis/fixtures.js';
-import { RespConnection } from '../redis/play.js';
+import { parseAddress } from '../../../src/client/address.js';
+import { TestCluster } from '../../../src/testing/test-server/cluster.js';
+import { request } from '../../redis/fixtures.js';
+import { RespConnection } from '../../redis/play.js';
 
 it('advanceTime resolves only when the hash fields that it expired are deleted', async () => {
   const cluster = new TestCluster();

@@ -2,15 +2,15 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
-import { read, root } from '../support/sources.js';
+import { removeDirectory, runProgram, temporaryDirectory } from '../../support/cluster.js';
+import { read, root } from '../../support/sources.js';
 import { run } from './support.js';
 
 const cwd = temporaryDirectory();
 afterAll(() => removeDirectory(cwd));
 
 beforeAll(async () => {
-  cpSync(join(root, 'test/test-server/project'), cwd, { recursive: true });
+  cpSync(join(root, 'test/testing/test-server/project'), cwd, { recursive: true });
   const npm = async (...args: readonly string[]) => (await run('npm', [...args, '--ignore-scripts'], { cwd })).stdout;
   const tarball = (await npm('pack', root, '--silent')).trim();
   await npm('install', '--prefer-offline', '--no-audit', '--no-fund', `./${tarball}`);

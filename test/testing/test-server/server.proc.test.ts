@@ -2,13 +2,13 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.js';
-import { startTestServer } from '../../src/test-server/test-server.js';
-import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
-import { root } from '../support/sources.js';
+import { connect } from '../../../src/client/client.js';
+import { startTestServer } from '../../../src/testing/test-server/test-server.js';
+import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
+import { root } from '../../support/sources.js';
 import { clientOf, redis, run, started } from './support.js';
 
-const imported = `import { startTestServer } from ${JSON.stringify(join(root, 'dist/test-server/test-server.js'))};`;
+const imported = `import { startTestServer } from ${JSON.stringify(join(root, 'dist/testing/test-server/test-server.js'))};`;
 
 /** Runs a program in an empty directory, which has to stay empty. Resolves with all that it has printed. */
 async function outputOf(code: string): Promise<string> {

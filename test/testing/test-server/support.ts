@@ -2,11 +2,11 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
-import { Client } from '../../src/client/client.js';
-import { startTestServer, type TestServer } from '../../src/test-server/test-server.js';
-import { request } from '../redis/fixtures.js';
-import { RespConnection } from '../redis/play.js';
-import { elementsOf } from '../redis/replies.js';
+import { Client } from '../../../src/client/client.js';
+import { startTestServer, type TestServer } from '../../../src/testing/test-server/test-server.js';
+import { request } from '../../redis/fixtures.js';
+import { RespConnection } from '../../redis/play.js';
+import { elementsOf } from '../../redis/replies.js';
 
 export const run = promisify(execFile);
 

@@ -1,8 +1,8 @@
 /** `advanceTime`, and a test server under fake timers. */
 import { EventEmitter, once } from 'node:events';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { connect } from '../../src/client/client.js';
-import { root } from '../support/sources.js';
+import { connect } from '../../../src/client/client.js';
+import { root } from '../../support/sources.js';
 import { ask, clientOf, run, started } from './support.js';
 
 const hourMs = 3_600_000;

@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Program, type Service, serve } from '../../../src/bench/program.js';
-import { packageFile } from '../../../src/env/package-files.js';
+import { Program, type Service, serve } from '../../../src/apps/bench/program.js';
+import { packageFile } from '../../../src/shared/env/package-files.js';
 import { outputOf } from '../programs.js';
 
 export interface Delays {

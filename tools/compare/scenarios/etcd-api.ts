@@ -3,10 +3,10 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { runLoadProcesses } from '../../../src/bench/load-process.js';
-import { freePorts } from '../../../src/bench/local-cluster.js';
-import { type Service, withDirectory } from '../../../src/bench/program.js';
-import { packageFile } from '../../../src/env/package-files.js';
+import { runLoadProcesses } from '../../../src/apps/bench/load-process.js';
+import { freePorts } from '../../../src/apps/bench/local-cluster.js';
+import { type Service, withDirectory } from '../../../src/apps/bench/program.js';
+import { packageFile } from '../../../src/shared/env/package-files.js';
 import { cpuMicros } from '../cpu.js';
 import { loadOf } from '../measure.js';
 import { figure, medianRateText } from '../text.js';
@@ -38,7 +38,7 @@ export const etcdApi: Scenario = {
   measure: (fleet, { rounds, seconds }) =>
     withDirectory(async (directory) => {
       const program = join(directory, 'load');
-      await run(fileOf('test/etcd/build-go'), [fileOf('tools/compare/scenarios/etcd-load.go'), program]);
+      await run(fileOf('test/node/etcd/build-go'), [fileOf('tools/compare/scenarios/etcd-load.go'), program]);
       const ports = await freePorts(3);
       const ours = await fleet.withFlags('three', (member) => ['--etcd-port', `${ports[member]}`]);
       await administer(ours.targets[0]!, { request: 'history', action: 'add', maxBytes });

@@ -1,5 +1,5 @@
 /** What a history costs a SET, beside etcd, which keeps one too. */
-import { runLoadProcesses } from '../../../src/bench/load-process.js';
+import { runLoadProcesses } from '../../../src/apps/bench/load-process.js';
 import { loadOf } from '../measure.js';
 import { medianRateText } from '../text.js';
 import { administer, measureAlternately, type Scenario } from './scenario.js';

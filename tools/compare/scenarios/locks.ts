@@ -2,7 +2,7 @@
  * Lock and unlock with `connect` on three nodes, and with the package `etcd3` on three nodes of etcd. The contenders
  * share up to eight clients, which are all in this process.
  */
-import { progress } from '../../../src/bench/statistics.js';
+import { progress } from '../../../src/apps/bench/statistics.js';
 import { connect, formatAddress } from '../../../src/client/client.js';
 import type { Fleet, ServiceName } from '../fleet.js';
 import { loadPackage } from '../programs.js';
@@ -108,7 +108,7 @@ export const locks: Scenario = {
   title: 'Locks, beside etcd3',
   programs: ['etcd'],
   async measure(fleet, { rounds, seconds }) {
-    const columns = [distributedColumn, ...etcdColumns(loadPackage<Etcd3>('test/bench/etcd', 'etcd3'))];
+    const columns = [distributedColumn, ...etcdColumns(loadPackage<Etcd3>('test/apps/bench/etcd', 'etcd3'))];
     const table = [['lock and unlock', ...columns.map(({ title }) => title), 'ratio']];
     for (const column of columns) await warmUpColumn(fleet, column);
     for (const { title, names } of rows) {

@@ -1,6 +1,6 @@
 /** Clients that wait for their replies, where the network and the disks take as long as in a data centre. */
-import type { LoadOptions } from '../../../src/bench/load.js';
-import { runLoadProcesses } from '../../../src/bench/load-process.js';
+import type { LoadOptions } from '../../../src/apps/bench/load.js';
+import { runLoadProcesses } from '../../../src/apps/bench/load-process.js';
 import type { Address } from '../../../src/client/address.js';
 import { type DelayedService, protocolOf, type ServiceName, serviceNames } from '../fleet.js';
 import { grpcOptions } from '../grpc.js';

@@ -7,9 +7,9 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Service } from '../../../src/bench/program.js';
-import { requestOf } from '../../../src/bench/protocols/protocol.js';
-import { Values } from '../../../src/bench/workload.js';
+import type { Service } from '../../../src/apps/bench/program.js';
+import { requestOf } from '../../../src/apps/bench/protocols/protocol.js';
+import { Values } from '../../../src/apps/bench/workload.js';
 import { type Fleet, type ServiceName, serviceNames } from '../fleet.js';
 import { figure } from '../text.js';
 import { measureAlternately, type Scenario } from './scenario.js';

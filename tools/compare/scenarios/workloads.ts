@@ -1,5 +1,5 @@
 /** The commands whose CPU time costs.ts measures, and the data that they need. */
-import { sha1 } from '../../../src/env/sha1.js';
+import { sha1 } from '../../../src/shared/env/sha1.js';
 import { DEFAULT_VALUE } from '../plan.js';
 
 export interface Workload {

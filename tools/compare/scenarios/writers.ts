@@ -3,13 +3,13 @@
  * process would begin as cold as a new server, and measures only for a given time.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Connection } from '../../../src/bench/connection.js';
-import { LoadStats, type Round } from '../../../src/bench/load-stats.js';
-import { OpenLoop, pace } from '../../../src/bench/open-loop.js';
-import { type LoadProtocol, requestOf } from '../../../src/bench/protocols/protocol.js';
-import { Values } from '../../../src/bench/workload.js';
+import { Connection } from '../../../src/apps/bench/connection.js';
+import { LoadStats, type Round } from '../../../src/apps/bench/load-stats.js';
+import { OpenLoop, pace } from '../../../src/apps/bench/open-loop.js';
+import { type LoadProtocol, requestOf } from '../../../src/apps/bench/protocols/protocol.js';
+import { Values } from '../../../src/apps/bench/workload.js';
 import type { Address } from '../../../src/client/address.js';
-import { respRequest } from '../../../src/protocol/resp-client.js';
+import { respRequest } from '../../../src/shared/protocol/resp-client.js';
 import { type Fleet, type ServiceName, serviceNames } from '../fleet.js';
 import { grpc } from '../grpc.js';
 import { DEFAULT_VALUE } from '../plan.js';

@@ -5,8 +5,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Program } from '../../../src/bench/program.js';
-import { packageFile } from '../../../src/env/package-files.js';
+import { Program } from '../../../src/apps/bench/program.js';
+import { packageFile } from '../../../src/shared/env/package-files.js';
 import { compiled } from '../delay/delay.js';
 
 export const ids = [1, 2, 3] as const;

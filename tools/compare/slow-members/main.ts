@@ -6,12 +6,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { machine, machineLine } from '../../../src/bench/machine.js';
-import { withDirectory } from '../../../src/bench/program.js';
-import { median, progress } from '../../../src/bench/statistics.js';
+import { machine, machineLine } from '../../../src/apps/bench/machine.js';
+import { withDirectory } from '../../../src/apps/bench/program.js';
+import { median, progress } from '../../../src/apps/bench/statistics.js';
 import { connect } from '../../../src/client/client.js';
-import { packageFile } from '../../../src/env/package-files.js';
-import type { NodeStatus } from '../../../src/server/clients/status.js';
+import type { NodeStatus } from '../../../src/node/server/clients/status.js';
+import { packageFile } from '../../../src/shared/env/package-files.js';
 import { type Fault, faults, ids, inject, Machines, run } from './machines.js';
 
 const program = fileURLToPath(packageFile('dist/cli/main.js'));

@@ -1,6 +1,6 @@
 /** Members that restart at new addresses with `--moved`. */
-import type { SimNode } from '../../../src/sim/cluster.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import type { Stage } from '../stage.js';
 import type { FaultKind, Heal } from './fault.js';
 import { onLine } from './identity.js';

@@ -1,6 +1,6 @@
 /** Faults of clients. A node may refuse them and close their connections, but other clients must not suffer. */
-import type { SimClient } from '../../../src/sim/client.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, nodeFault } from './fault.js';
 

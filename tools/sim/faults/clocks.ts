@@ -3,8 +3,8 @@
  * than real time has passed. The faults leave out only what no member can decide: that the clocks of a majority move
  * forward across a reboot, or just before it, without having been set back as far.
  */
-import type { SimNode } from '../../../src/sim/cluster.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import { Violation } from '../check/violation.js';
 import type { Stage } from '../stage.js';
 import { episode, sleep } from './outages.js';

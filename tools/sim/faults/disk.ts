@@ -1,9 +1,9 @@
 /** Faults of disks. A node may stop if it reports that its disk has failed, is full or is corrupt. */
 
-import { equalBytes } from '../../../src/base/bytes.js';
-import { type CrashMode, type DiskStep, SIM_SECTOR, type SimDisk } from '../../../src/env/sim-disk.js';
-import { SimNode } from '../../../src/sim/cluster.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
+import { equalBytes } from '../../../src/shared/base/bytes.js';
+import { type CrashMode, type DiskStep, SIM_SECTOR, type SimDisk } from '../../../src/shared/env/sim-disk.js';
+import { SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, nodeFault } from './fault.js';
 

@@ -1,6 +1,6 @@
 /** A fault begins at a planned time, and is healed when its time is over or the run ends. */
-import type { SimNode } from '../../../src/sim/cluster.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import type { Stage } from '../stage.js';
 
 export type Heal = () => void;

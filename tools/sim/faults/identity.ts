@@ -3,12 +3,12 @@
  * from another cluster. The members must refuse all of them.
  */
 
-import type { NodeObserver } from '../../../src/config/observer.js';
-import { SimDisk } from '../../../src/env/sim-disk.js';
-import { openLog } from '../../../src/log/log.js';
-import { SimNode } from '../../../src/sim/cluster.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
-import { crc32c } from '../../../src/store/crc32c.js';
+import type { NodeObserver } from '../../../src/core/config/observer.js';
+import { openLog } from '../../../src/core/log/log.js';
+import { crc32c } from '../../../src/core/store/crc32c.js';
+import { SimDisk } from '../../../src/shared/env/sim-disk.js';
+import { SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, nodeFault } from './fault.js';
 

@@ -2,9 +2,9 @@
  * Faults of the membership: lost data directories, members that are removed and return, and transfers of leadership.
  */
 
-import { SimDisk } from '../../../src/env/sim-disk.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
+import { SimDisk } from '../../../src/shared/env/sim-disk.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, nodeFault, pollUntil } from './fault.js';
 import { onLine } from './identity.js';

@@ -3,8 +3,8 @@
  * gone at the first read, another must have lost neither more than the real time, nor much less, and a lease must be
  * there. That needs an otherwise healthy cluster, so only scenarios have these faults.
  */
-import type { SimNode } from '../../../src/sim/cluster.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import { Violation } from '../check/violation.js';
 import type { Stage } from '../stage.js';
 import type { FaultKind, Heal } from './fault.js';

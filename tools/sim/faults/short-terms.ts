@@ -2,7 +2,7 @@
  * Figure 8 of the Raft paper, on three members: an entry of an older term reaches a majority, and is then overwritten.
  * Random faults almost never end three terms at the right moments. Only scenarios use this fault.
  */
-import type { SimNode } from '../../../src/sim/cluster.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, pollUntil } from './fault.js';
 import { bothDirections, cut } from './network.js';

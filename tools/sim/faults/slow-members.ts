@@ -1,6 +1,6 @@
 /** Faults that make one member slow. Their checker needs an otherwise healthy cluster, so only scenarios have them. */
-import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import type { SimHost } from '../../../src/sim/world.js';
+import type { SimCluster, SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SimHost } from '../../../src/testing/sim/world.js';
 import { checkRecovery } from '../recovery.js';
 import type { FaultKind, Heal } from './fault.js';
 

@@ -4,9 +4,9 @@
  * that crash happens.
  */
 
-import type { CrashMode } from '../../../src/env/sim-disk.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
+import type { CrashMode } from '../../../src/shared/env/sim-disk.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, nodeFault, pollUntil } from './fault.js';
 

@@ -3,9 +3,9 @@
  * their trash does not fit beside them (assembly/apply/space.ts). No node may stop, and no read may see half of it.
  */
 
-import type { SimClient } from '../../../src/sim/client.js';
-import type { Store, StoreOptions } from '../../../src/store/store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
+import type { Store, StoreOptions } from '../../../src/core/store/store.js';
+import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { countReply, startWorker, type WorkloadContext } from './worker.js';
 

@@ -4,8 +4,8 @@
  * Each key is written once. Checked: no write fails for memory; a read finds a whole value or none; a key that was seen
  * evicted never returns, on any node; and neither the cache's neighbours nor a lock inside it are evicted.
  */
-import { encodeRequest } from '../../../src/protocol/cluster.js';
-import type { SimClient } from '../../../src/sim/client.js';
+import { encodeRequest } from '../../../src/shared/protocol/cluster.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
 import { countdown, countReply, startWorker, type WorkloadContext } from './worker.js';

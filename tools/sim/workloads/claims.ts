@@ -6,7 +6,7 @@
  * Checks that a semaphore is granted only behind fewer living claims than it has permits, which covers both exclusion
  * and order; that only one `LEASE … NX` is alive at a time; and that a living claim is never reported as lost.
  */
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { countReply, refusal, startWorker, type WorkloadContext } from './worker.js';
 

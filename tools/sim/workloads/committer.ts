@@ -2,7 +2,7 @@
  * Sends the COMMITs of one client of mixed.ts, and finds out their outcomes. Most have a sequence. Such a COMMIT is
  * sent again, on any node, until it has a definite reply, and sometimes once more: the outcome must never change.
  */
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import type { Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
 import { countReply, outcomeOf, retryableReply, type WorkloadContext } from './worker.js';

@@ -5,8 +5,8 @@
  * Checked: every value and listed key has the tag of its database; a key in 0 or 1 that was written stays; and no
  * reader sees a part of a flush or a swap.
  */
-import { encodeRequest } from '../../../src/protocol/cluster.js';
-import type { SimClient } from '../../../src/sim/client.js';
+import { encodeRequest } from '../../../src/shared/protocol/cluster.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { countReply, outcomeOf, startWorker, textOf, type WorkloadContext } from './worker.js';
 

@@ -6,8 +6,8 @@
  * none from before it subscribed; a number has the same token everywhere, so no event is of an undone run; a plain
  * write follows the script that was acknowledged before it; and no event names a key that the user may not read.
  */
-import { type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
-import type { SimClient } from '../../../src/sim/client.js';
+import { type RespValue, respRequest, respValue } from '../../../src/shared/protocol/resp-client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { countReply, startWorker, type WorkloadContext } from './worker.js';
 

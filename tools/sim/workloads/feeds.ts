@@ -3,13 +3,13 @@
  * after the other. At each mark its state hash must be that of the node, and the first mark of a feed must hold all
  * writes that were acknowledged before the feed was asked for. When the log has moved on, it takes the next backup.
  */
-import { readHeader } from '../../../src/log/record.js';
-import type { Mark } from '../../../src/replica/backup/feed.js';
-import type { Backup } from '../../../src/replica/backup/file.js';
-import { applyStaged, stageEntry } from '../../../src/replica/restore/replay.js';
-import { SeededRandom } from '../../../src/sim/random.js';
-import type { Store } from '../../../src/store/store.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
+import { readHeader } from '../../../src/core/log/record.js';
+import type { Mark } from '../../../src/core/replica/backup/feed.js';
+import type { Backup } from '../../../src/core/replica/backup/file.js';
+import { applyStaged, stageEntry } from '../../../src/core/replica/restore/replay.js';
+import type { Store } from '../../../src/core/store/store.js';
+import { JsStore } from '../../../src/core/store/twin/js-store.js';
+import { SeededRandom } from '../../../src/testing/sim/random.js';
 import { Violation } from '../check/violation.js';
 import { FeedClient } from '../feed-client.js';
 import type { WorkloadContext } from './worker.js';

@@ -5,7 +5,7 @@
  * and misses it only if the witness is gone after it; and a transaction that watches the hash sees what its client has
  * read before. The state hashes show that all replicas remove a field at the same entry.
  */
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { countReply, startWorker, type WorkloadContext } from './worker.js';
 

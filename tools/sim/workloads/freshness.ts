@@ -6,8 +6,8 @@
  * read was sent. Each time, the keys are new, because an unanswered write of an earlier time may still take effect.
  */
 
-import type { SimClient } from '../../../src/sim/client.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
 import { Violation } from '../check/violation.js';
 import { faultKind } from '../faults/faults.js';
 import type { Plan } from '../plan.js';

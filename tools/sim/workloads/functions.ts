@@ -2,7 +2,7 @@
  * Workload: one client replaces a function library again and again, and the function returns the number of its load.
  * No call may run code that was replaced before the call began, or whose load was refused.
  */
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { outcomeOf, startWorker, type WorkloadContext } from './worker.js';
 

@@ -7,8 +7,8 @@
  * Checked: each revision reads back as the model has it; an acknowledged write is at its revision, with its author; the
  * changes skip no value of the counter; and `compacted` comes only below the floor, or after a restore.
  */
-import { type ClusterRequest, encodeRequest } from '../../../src/protocol/cluster.js';
-import type { SimClient } from '../../../src/sim/client.js';
+import { type ClusterRequest, encodeRequest } from '../../../src/shared/protocol/cluster.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { Violation } from '../check/violation.js';
 import type { Plan } from '../plan.js';
 import { countReply, outcomeOf, startWorker, textOf, type WorkloadContext } from './worker.js';

@@ -7,7 +7,7 @@
  * reader finds fewer keys before it, or more after it. A third one does the same for the keys that match a pattern,
  * while they are created.
  */
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { countReply, refusal, startWorker, textOf, type WorkloadContext } from './worker.js';
 

@@ -4,7 +4,7 @@
  * together for strict serializability.
  */
 
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { checkSerializable, type Step, type Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
 import type { Plan } from '../plan.js';

@@ -6,7 +6,7 @@
  * QUEUED meet other types. Each value is appended once in the whole history, so a COMMIT that takes effect twice leaves
  * a duplicate.
  */
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import type { Step } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
 import { Committer, type Decision } from './committer.js';

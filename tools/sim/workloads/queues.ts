@@ -6,8 +6,8 @@
  * others move on, so no later write makes up for a wake-up that it has missed.
  */
 
-import type { SimClient } from '../../../src/sim/client.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
 import { BackupClient } from '../backup-client.js';
 import { checkQueues, type End, type QueueAnswer, type QueueCall, type QueueOperation } from '../check/queues.js';
 import { Violation } from '../check/violation.js';

@@ -1,6 +1,6 @@
 /** Workload: reads and writes of single keys by many clients. Checked for linearizability. */
 
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { type Answer, checkLinearizable, type Invocation, type Operation } from '../check/linearizability.js';
 import { Violation } from '../check/violation.js';
 import type { Plan } from '../plan.js';

@@ -3,7 +3,7 @@
  * definite reply. Checked for exactly-once execution.
  */
 
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { RetryChecker } from '../check/retries.js';
 import { Violation } from '../check/violation.js';
 import { countReply, retryableReply, startWorker, type WorkloadContext } from './worker.js';

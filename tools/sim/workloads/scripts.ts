@@ -6,8 +6,8 @@
  * a request that takes effect twice leaves a duplicate.
  */
 
-import { sha1 } from '../../../src/env/sha1.js';
-import type { SimClient } from '../../../src/sim/client.js';
+import { sha1 } from '../../../src/shared/env/sha1.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import type { Step, Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
 import type { Plan } from '../plan.js';

@@ -3,7 +3,7 @@
  * durability.
  */
 
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../src/testing/sim/client.js';
 import { CounterChecker, WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
 import type { Plan } from '../plan.js';

@@ -3,9 +3,9 @@
  * node when the connection breaks.
  */
 
-import type { Protocol, SimClient } from '../../../src/sim/client.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
-import type { SeededRandom } from '../../../src/sim/random.js';
+import type { Protocol, SimClient } from '../../../src/testing/sim/client.js';
+import type { SimNode } from '../../../src/testing/sim/cluster.js';
+import type { SeededRandom } from '../../../src/testing/sim/random.js';
 import type { Stage } from '../stage.js';
 
 interface Counts {

@@ -1,6 +1,6 @@
 /** Decides whether a failed request is repeated, and waits until then. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { whyClosed } from '../../env/reasons.js';
+import { whyClosed } from '../../../shared/env/reasons.js';
 import type { StorageOptions } from '../types.js';
 import { S3Error } from './replies.js';
 

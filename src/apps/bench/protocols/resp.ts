@@ -1,5 +1,5 @@
 /** RESP, the protocol of Redis, for the load generator. It knows the replies of GET and SET, and errors. */
-import { respRequest } from '../../protocol/resp-client.js';
+import { respRequest } from '../../../shared/protocol/resp-client.js';
 import type { CodecHost, LoadCodec } from './codec.js';
 
 const NEWLINE = 10;

@@ -1,6 +1,6 @@
 /** Cuts Redis' replication stream into batches. A batch never ends inside a command or a transaction. */
 
-import { ReplyDecoder } from '../../protocol/resp-client.js';
+import { ReplyDecoder } from '../../../shared/protocol/resp-client.js';
 import type { Args } from '../source.js';
 import { FatalError } from './errors.js';
 

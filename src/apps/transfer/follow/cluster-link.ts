@@ -1,13 +1,13 @@
 /** A RESP connection to some node of the cluster. RESP carries values of any size, which the line protocol does not. */
 
-import type { Address } from '../../client/address.js';
-import { Connection, ConnectionError } from '../../client/connection.js';
-import { isFound, type Outcome } from '../../client/core/discovery.js';
-import { Members } from '../../client/core/members.js';
-import { realPlatform } from '../../client/core/real-platform.js';
-import { statusOf } from '../../client/reply-timeout.js';
-import { Failure, type RespValue } from '../../protocol/resp-client.js';
-import type { Status } from '../../protocol/status.js';
+import type { Address } from '../../../client/address.js';
+import { Connection, ConnectionError } from '../../../client/connection.js';
+import { isFound, type Outcome } from '../../../client/core/discovery.js';
+import { Members } from '../../../client/core/members.js';
+import { realPlatform } from '../../../client/core/real-platform.js';
+import { statusOf } from '../../../client/reply-timeout.js';
+import { Failure, type RespValue } from '../../../shared/protocol/resp-client.js';
+import type { Status } from '../../../shared/protocol/status.js';
 import { CliError, reasonOf } from '../../terminal/report.js';
 import { Redis } from '../redis.js';
 import type { Args } from '../source.js';

@@ -1,8 +1,8 @@
 /** Writes to the cluster's copy of the Redis data, and tracks the import position. follow.ts has the invariants. */
 import { randomBytes } from 'node:crypto';
-import type { Address } from '../../client/address.js';
-import { DATABASE_COUNT, MAX_KEY_BYTES } from '../../protocol/databases.js';
-import { Failure, type RespValue } from '../../protocol/resp-client.js';
+import type { Address } from '../../../client/address.js';
+import { DATABASE_COUNT, MAX_KEY_BYTES } from '../../../shared/protocol/databases.js';
+import { Failure, type RespValue } from '../../../shared/protocol/resp-client.js';
 import { printable } from '../../terminal/report.js';
 import { bytesIn } from '../collections.js';
 import { displayKey } from '../import-stats.js';

@@ -5,7 +5,7 @@
  * and a late deletion from the source could remove a lock that they have taken.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, formatAddress } from '../../client/address.js';
+import { type Address, formatAddress } from '../../../client/address.js';
 import { printNotice } from '../../terminal/report.js';
 import { describeDifference, differences } from '../compare.js';
 import { confirmDeletion } from '../consent.js';

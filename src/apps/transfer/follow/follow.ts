@@ -13,7 +13,7 @@
  *     (none) ─▶ copying ─▶ following ─▶ finishing ─▶ (none)        a scan begins in `following`
  *                  └───────────┴─▶ failed ─▶ --replace
  */
-import { type Address, formatAddress } from '../../client/address.js';
+import { type Address, formatAddress } from '../../../client/address.js';
 import { CliError, printNotice } from '../../terminal/report.js';
 import { type Consent, confirmDeletion } from '../consent.js';
 import type { ImportStats } from '../import-stats.js';

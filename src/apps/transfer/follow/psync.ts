@@ -1,7 +1,7 @@
 /** Following by PSYNC: the snapshot, and then the stream of commands. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Address } from '../../client/address.js';
-import { keyDeletions, keylessCommands } from '../../protocol/command-sets/import.js';
+import type { Address } from '../../../client/address.js';
+import { keyDeletions, keylessCommands } from '../../../shared/protocol/command-sets/import.js';
 import { CliError, printNotice } from '../../terminal/report.js';
 import { rdbKeys } from '../rdb.js';
 import { Unreachable } from '../redis.js';

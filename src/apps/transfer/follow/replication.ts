@@ -13,10 +13,10 @@
  */
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatBytes } from '../../base/sizes.js';
-import type { Address } from '../../client/address.js';
-import { whyClosed } from '../../env/reasons.js';
-import { Failure, respRequest } from '../../protocol/resp-client.js';
+import type { Address } from '../../../client/address.js';
+import { formatBytes } from '../../../shared/base/sizes.js';
+import { whyClosed } from '../../../shared/env/reasons.js';
+import { Failure, respRequest } from '../../../shared/protocol/resp-client.js';
 import { CliError } from '../../terminal/report.js';
 import type { Read } from '../download.js';
 import type { Redis } from '../redis.js';

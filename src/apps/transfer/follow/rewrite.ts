@@ -1,6 +1,6 @@
 /** Turns the keys and commands of the source into commands for the cluster, with shifted dates (position.ts). */
-import { Encoding, Opcode } from '../../commands/rdb/format.js';
-import { aggregatingStores } from '../../protocol/command-sets/import.js';
+import { Encoding, Opcode } from '../../../execution/commands/rdb/format.js';
+import { aggregatingStores } from '../../../shared/protocol/command-sets/import.js';
 import { commandsOf } from '../collections.js';
 import { displayKey } from '../import-stats.js';
 import { type DateSpan, MAX_TTL_MS, shifted } from '../position.js';

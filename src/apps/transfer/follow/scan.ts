@@ -5,9 +5,9 @@
  * write to a key is always followed by a copy. Some writes have no event, which is why `--finish` compares.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Address } from '../../client/address.js';
-import { whyClosed } from '../../env/reasons.js';
-import { Failure, ReplyDecoder, respRequest } from '../../protocol/resp-client.js';
+import type { Address } from '../../../client/address.js';
+import { whyClosed } from '../../../shared/env/reasons.js';
+import { Failure, ReplyDecoder, respRequest } from '../../../shared/protocol/resp-client.js';
 import { CliError, printNotice } from '../../terminal/report.js';
 import { differences } from '../compare.js';
 import { fetchKeys, keyPages, Redis } from '../redis.js';

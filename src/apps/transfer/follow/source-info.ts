@@ -1,11 +1,11 @@
 /** Queries the source Redis about itself. Each query uses a new connection, as Redis may close an idle one. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatBytes } from '../../base/sizes.js';
-import type { Address } from '../../client/address.js';
-import { foreignWrites, replicatedExpiries } from '../../protocol/command-sets/import.js';
-import { isDatabase } from '../../protocol/databases.js';
-import { redisRows } from '../../protocol/redis-commands.js';
-import { Failure, type RespValue } from '../../protocol/resp-client.js';
+import type { Address } from '../../../client/address.js';
+import { formatBytes } from '../../../shared/base/sizes.js';
+import { foreignWrites, replicatedExpiries } from '../../../shared/protocol/command-sets/import.js';
+import { isDatabase } from '../../../shared/protocol/databases.js';
+import { redisRows } from '../../../shared/protocol/redis-commands.js';
+import { Failure, type RespValue } from '../../../shared/protocol/resp-client.js';
 import { CliError } from '../../terminal/report.js';
 import { Redis, Unreachable } from '../redis.js';
 import type { Args } from '../source.js';

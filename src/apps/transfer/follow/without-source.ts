@@ -1,6 +1,6 @@
 /** The part of `import --finish --without-source` that replaces the catch-up. It never contacts Redis. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatBytes } from '../../base/sizes.js';
+import { formatBytes } from '../../../shared/base/sizes.js';
 import { printNotice } from '../../terminal/report.js';
 import type { Copy } from './copy.js';
 import { FatalError } from './errors.js';

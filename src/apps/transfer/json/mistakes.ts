@@ -1,5 +1,5 @@
 /** Says where and why edited JSON is refused. The messages of `JSON.parse` quote the input, which may be a secret. */
-import { firstRoundedNumber } from '../../base/json-numbers.js';
+import { firstRoundedNumber } from '../../../shared/base/json-numbers.js';
 
 /** People edit no more than this by hand. */
 const maxChars = 1024 ** 2;

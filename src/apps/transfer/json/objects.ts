@@ -4,7 +4,7 @@
  * first line.
  */
 import { isUtf8 } from 'node:buffer';
-import { asUtf8, BadText } from '../../base/text.js';
+import { asUtf8, BadText } from '../../../shared/base/text.js';
 import { CliError, printable } from '../../terminal/report.js';
 import { bytesOf, nameOf } from '../streams.js';
 import { jsonMistakeIn } from './mistakes.js';

@@ -1,6 +1,6 @@
 /** The page's connection to its server: requests, queries that repeat until they succeed, and the event stream. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { isDatabase } from '../../protocol/databases.js';
+import { isDatabase } from '../../../shared/protocol/databases.js';
 import type {
   Cluster,
   ConsoleEvent,

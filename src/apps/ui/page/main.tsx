@@ -15,7 +15,7 @@ import './queues.css';
 import './clients.css';
 import './tables.css';
 import './history.css';
-import { DATABASE_COUNT, databaseForm } from '../../protocol/databases.js';
+import { DATABASE_COUNT, databaseForm } from '../../../shared/protocol/databases.js';
 import { ActivityView, ReservationNotice } from './activity.js';
 import { hashOf, useAddress, views } from './address.js';
 import { isCached } from './caches.js';

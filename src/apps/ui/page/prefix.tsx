@@ -1,7 +1,7 @@
 /** The panes about all keys with a prefix: their memory, and their deletion. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { Size } from '../../client/usage.js';
+import type { Size } from '../../../client/usage.js';
 import type { Bytes, Owner, Requests } from '../api.js';
 import { useLeaveQuestion } from './address.js';
 import { database, request, useAction, useQuery } from './connection.js';

@@ -6,7 +6,7 @@
  * directory `abandoned-<n>` before it creates a new one. Nothing is deleted: a node can still be started on the moved
  * directory. After a crash at any point, the directory is either unchanged or marked as abandoned.
  */
-import type { Disk } from '../../env/env.js';
+import type { Disk } from '../../../shared/env/env.js';
 import { join } from '../files.js';
 import { META_FILE } from '../meta.js';
 import { parseSegmentName } from '../segments/segment.js';

@@ -3,7 +3,7 @@
  * `before-recovery-<n>`, `diverged-<index>.state`. No program deletes them to free space, so messages about a full disk
  * list them.
  */
-import { type Disk, DiskError } from '../../env/env.js';
+import { type Disk, DiskError } from '../../../shared/env/env.js';
 import { join } from '../files.js';
 
 export const QUARANTINE_NAME_PATTERN = /^(abandoned|before-recovery|damaged|diverged)-\d+(\.state)?$/;

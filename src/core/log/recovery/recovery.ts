@@ -54,7 +54,7 @@
  * Dropped segments are removed without syncing the directory. A crash may bring any of them back, so recovery takes the
  * newest run without a gap.
  */
-import type { Disk } from '../../env/env.js';
+import type { Disk } from '../../../shared/env/env.js';
 import { corrupt, type DataDir, join, readWhole } from '../files.js';
 import { RECORD_HEADER_BYTES, verifyHeader, verifyRecord } from '../record.js';
 import {

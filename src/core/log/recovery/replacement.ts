@@ -9,8 +9,8 @@
  * authoritative, and the next process that locks the directory finishes the moves. No old file is deleted. The old
  * `meta` leaves first and the new one comes last, so a directory with files of both never opens without its marks.
  */
-import { catchDiskError } from '../../env/disk-errors.js';
-import type { Disk } from '../../env/env.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import type { Disk } from '../../../shared/env/env.js';
 import { join, readWhole, TEMP_SUFFIX, writeAtomically } from '../files.js';
 import { META_FILE } from '../meta.js';
 

@@ -25,8 +25,8 @@
  * - After salvage, normal recovery reads the directory again, and must find it valid.
  */
 
-import type { Disk } from '../../env/env.js';
-import type { LogEvent } from '../../env/log-event.js';
+import type { Disk } from '../../../shared/env/env.js';
+import type { LogEvent } from '../../../shared/env/log-event.js';
 import { BOOTSTRAP_FILE, readBootstrap } from '../bootstrap-record.js';
 import { type DataDir, join, readWhole, unlessCorrupt, writeAtomically } from '../files.js';
 import { EntryTable } from '../segments/entry-table.js';

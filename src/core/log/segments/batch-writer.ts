@@ -8,8 +8,8 @@
  * place again, as often as necessary, and writes nothing else until all of them are durable. This leaves no gap, and
  * recovery cannot mistake another batch for this one.
  */
-import { assert } from '../../base/assert.js';
-import type { DiskError } from '../../env/env.js';
+import { assert } from '../../../shared/base/assert.js';
+import type { DiskError } from '../../../shared/env/env.js';
 import type { Entry } from '../../raft/types.js';
 import type { Crc32c } from '../types.js';
 import { BATCH_HEADER_BYTES, batchBytes, writeBatchHeader } from './batch.js';

@@ -20,8 +20,8 @@
  *
  * Invariants: a batch lies in one segment and begins at a sector; batch n + 1 is written only after batch n is durable.
  */
-import { assert } from '../../base/assert.js';
-import { getU32, getU64, putU32, putU64 } from '../../base/bytes.js';
+import { assert } from '../../../shared/base/assert.js';
+import { getU32, getU64, putU32, putU64 } from '../../../shared/base/bytes.js';
 import { RECORD_HEADER_BYTES, verifyHeader } from '../record.js';
 import type { Crc32c } from '../types.js';
 import { joinedCrc } from './joined-crc.js';

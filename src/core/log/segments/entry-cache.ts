@@ -1,5 +1,5 @@
 /** Keeps the newest entries in memory: a consecutive range that ends with the last entry of the log. */
-import { assert } from '../../base/assert.js';
+import { assert } from '../../../shared/base/assert.js';
 import type { Entry } from '../../raft/types.js';
 
 /** Memory overhead per cached entry: its objects, its buffer and its map slot. */

@@ -3,9 +3,9 @@
  * after its CRC was verified.
  */
 
-import { assert } from '../../base/assert.js';
-import { descriptors } from '../../env/descriptors.js';
-import type { DiskFile } from '../../env/env.js';
+import { assert } from '../../../shared/base/assert.js';
+import { descriptors } from '../../../shared/env/descriptors.js';
+import type { DiskFile } from '../../../shared/env/env.js';
 import type { Entry } from '../../raft/types.js';
 import { corrupt, type DataDir, join } from '../files.js';
 import { verifyRecord } from '../record.js';

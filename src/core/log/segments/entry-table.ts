@@ -3,7 +3,7 @@
  * one; only its term is known. Rows take 20 bytes and are stored in fixed-size pages, so growing or trimming the table
  * never copies them.
  */
-import { InvariantError } from '../../base/assert.js';
+import { InvariantError } from '../../../shared/base/assert.js';
 
 /** Where a record lies. Segment 0 means that the record is not on disk yet. */
 interface Location {

@@ -19,7 +19,7 @@
  * exactly the last batch were then corrupted, recovery would take it for torn. Members tell the identity only to each
  * other.
  */
-import { getU32, putU32 } from '../../base/bytes.js';
+import { getU32, putU32 } from '../../../shared/base/bytes.js';
 import type { Crc32c } from '../types.js';
 
 export const SECTOR = 512;

@@ -5,9 +5,9 @@
  * for the spare gets a segment of its own size. That segment replaces the spare under the same number, which is safe
  * because nothing is ever written to a spare.
  */
-import { assert } from '../../base/assert.js';
-import { catchDiskError } from '../../env/disk-errors.js';
-import { DiskError, type DiskFile } from '../../env/env.js';
+import { assert } from '../../../shared/base/assert.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import { DiskError, type DiskFile } from '../../../shared/env/env.js';
 import { type DataDir, join } from '../files.js';
 import { batchBytes } from './batch.js';
 import { SECTOR, type SegmentId } from './sector.js';

@@ -19,9 +19,9 @@
  * the name of a segment is complete. The header contains the file size, which reveals a truncated file.
  */
 
-import { equalBytes, getU32, getU64, putU32, putU64 } from '../../base/bytes.js';
-import { catchDiskError } from '../../env/disk-errors.js';
-import type { Disk, DiskError, DiskFile } from '../../env/env.js';
+import { equalBytes, getU32, getU64, putU32, putU64 } from '../../../shared/base/bytes.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import type { Disk, DiskError, DiskFile } from '../../../shared/env/env.js';
 import { type DataDir, join, TEMP_SUFFIX } from '../files.js';
 import type { Crc32c } from '../types.js';
 import { fillPattern, SECTOR, type SegmentId } from './sector.js';

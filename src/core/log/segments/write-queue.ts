@@ -7,8 +7,8 @@
  * An entry may be replaced while it is in flight. Its replacement counts as unwritten, so the next write starts at that
  * index.
  */
-import { assert } from '../../base/assert.js';
-import type { DiskError } from '../../env/env.js';
+import { assert } from '../../../shared/base/assert.js';
+import type { DiskError } from '../../../shared/env/env.js';
 import type { Entry } from '../../raft/types.js';
 import type { BatchWriter } from './batch-writer.js';
 import type { EntryCache } from './entry-cache.js';

@@ -1,5 +1,5 @@
 /** Measures how long the log's durable writes take, so that a leader with a slow disk can hand over its leadership. */
-import type { Clock } from '../../env/env.js';
+import type { Clock } from '../../../shared/env/env.js';
 import type { WriteLatency } from '../types.js';
 
 /** The statistics cover at most MAX_SAMPLES writes, all from the last WINDOW_MS. */

@@ -45,9 +45,9 @@
  * u32 CRC32C of the host's bytes. So a block of another snapshot is never valid here, not even if both snapshots hold
  * the same state, whose records may be in another order. Every byte of the file is covered by a CRC.
  */
-import { assert } from '../../base/assert.js';
-import { equalBytes, getHash, getU32, getU64, putHash, putU32, putU64 } from '../../base/bytes.js';
-import { DiskError, type DiskFile } from '../../env/env.js';
+import { assert } from '../../../shared/base/assert.js';
+import { equalBytes, getHash, getU32, getU64, putHash, putU32, putU64 } from '../../../shared/base/bytes.js';
+import { DiskError, type DiskFile } from '../../../shared/env/env.js';
 import { asLogError, corrupt, type DataDir, write } from '../files.js';
 import { padToSector, SECTOR } from '../segments/sector.js';
 import {

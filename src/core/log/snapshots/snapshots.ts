@@ -18,11 +18,11 @@
  * - A full disk is not a failure. The unfinished snapshot is removed, except one that was received completely, and the
  *   host tries again.
  */
-import { assert, InvariantError } from '../../base/assert.js';
-import { equalBytes } from '../../base/bytes.js';
-import { catchDiskError } from '../../env/disk-errors.js';
-import type { Timers } from '../../env/env.js';
-import { DiskError } from '../../env/env.js';
+import { assert, InvariantError } from '../../../shared/base/assert.js';
+import { equalBytes } from '../../../shared/base/bytes.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import type { Timers } from '../../../shared/env/env.js';
+import { DiskError } from '../../../shared/env/env.js';
 import { asLogError, type DataDir, join, TEMP_SUFFIX } from '../files.js';
 import { readableSize, sizeOf } from '../recovery/quarantine.js';
 import { SECTOR } from '../segments/sector.js';

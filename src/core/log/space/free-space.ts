@@ -22,8 +22,8 @@
  * - The space for one more snapshot stays free, except for writes that cannot wait for a snapshot.
  * - This class only measures. It removes neither segments nor quarantined files.
  */
-import { catchDiskError } from '../../env/disk-errors.js';
-import type { Disk, DiskError } from '../../env/env.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import type { Disk, DiskError } from '../../../shared/env/env.js';
 import { readableSize } from '../recovery/quarantine.js';
 import { MIN_SEGMENT, type Space, spaceOf } from './space.js';
 

@@ -3,7 +3,7 @@
  * when space was added but is not enough. A follower learns its need in steps, as it receives what it has missed.
  * The warning is not repeated while free space hovers around the threshold.
  */
-import { Alarm } from '../../env/alarm.js';
+import { Alarm } from '../../../shared/env/alarm.js';
 import type { DiskFreeSpace } from './free-space.js';
 
 /** A smaller gain may come from the directory's own files. */

@@ -7,7 +7,7 @@
  * the snapshot, and ends with the snapshot's last entry or later. If a crash interrupts the removal, any suffix of the
  * segments that recovery finds is a valid log.
  */
-import { assert } from '../../base/assert.js';
+import { assert } from '../../../shared/base/assert.js';
 import { SEGMENT_HEADER_BYTES } from '../segments/segment.js';
 
 /** A place in the log. */

@@ -1,5 +1,5 @@
-import type { Disk, DiskError, Timers } from '../../env/env.js';
-import type { LogEvent } from '../../env/log-event.js';
+import type { Disk, DiskError, Timers } from '../../../shared/env/env.js';
+import type { LogEvent } from '../../../shared/env/log-event.js';
 import { sizeOf } from '../recovery/quarantine.js';
 
 interface RemovalOptions {

@@ -13,11 +13,11 @@
  *   the backup fails.
  */
 
-import { toHex } from '../../base/bytes.js';
+import { toHex } from '../../../shared/base/bytes.js';
+import type { LogRequest } from '../../../shared/protocol/cluster.js';
 import { NodeError } from '../../config/options.js';
 import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import type { SnapshotReader } from '../../log/types.js';
-import type { LogRequest } from '../../protocol/cluster.js';
 import { refreshKey } from '../../store/history.js';
 import type { SnapshotState } from '../../store/snapshot.js';
 import type { Consensus } from '../consensus.js';

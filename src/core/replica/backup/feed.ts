@@ -1,5 +1,6 @@
 /**
- * The log feed: sends the entries that this node has applied to a continuous backup (src/archive/). Any member can.
+ * The log feed: sends the entries that this node has applied to a continuous backup (src/apps/archive/). Any member
+ * can.
  *
  * The client sends `@cluster {"request":"log","cluster":"…","after":N}`, or only the request, to begin at the present.
  * After the answer `{"done":true,"cluster":"…","after":N}`, frames (file.ts) follow until the connection ends:
@@ -17,9 +18,9 @@
  * - A feed keeps the entries that it has not sent in the log, until it is too far behind or the disk needs the space.
  */
 
-import { assert } from '../../base/assert.js';
-import { toHex } from '../../base/bytes.js';
-import type { LogRequest } from '../../protocol/cluster.js';
+import { assert } from '../../../shared/base/assert.js';
+import { toHex } from '../../../shared/base/bytes.js';
+import type { LogRequest } from '../../../shared/protocol/cluster.js';
 import { recordToApply } from '../../store/rounds.js';
 import type { Applier } from '../applier.js';
 import type { ReplicaCore } from '../host.js';

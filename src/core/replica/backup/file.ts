@@ -24,11 +24,11 @@
  * frame that is missing, repeated, moved or from another backup is detected. Only the end frame completes a backup.
  */
 
-import { getU32, putU32 } from '../../base/bytes.js';
+import { getU32, putU32 } from '../../../shared/base/bytes.js';
+import { dateText } from '../../../shared/env/date-text.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import type { Disk } from '../../../shared/env/env.js';
 import { NodeError } from '../../config/options.js';
-import { dateText } from '../../env/date-text.js';
-import { catchDiskError } from '../../env/disk-errors.js';
-import type { Disk } from '../../env/env.js';
 import { write } from '../../log/files.js';
 import { crc32c } from '../../store/crc32c.js';
 import { isValidState, type SnapshotState } from '../../store/snapshot.js';

@@ -1,8 +1,8 @@
 /** Decodes a backup's records without loading them into a store, to verify the backup or export its keys. */
 
-import { getU32, getU64 } from '../../base/bytes.js';
-import { pad4 } from '../../base/format.js';
-import { HashSum, StateHasher } from '../../base/state-hash.js';
+import { getU32, getU64 } from '../../../shared/base/bytes.js';
+import { pad4 } from '../../../shared/base/format.js';
+import { HashSum, StateHasher } from '../../../shared/base/state-hash.js';
 import { NodeError } from '../../config/options.js';
 import { isUserKind, Kind } from '../../store/collections.js';
 import { HISTORY_KEY, historyMark } from '../../store/history.js';

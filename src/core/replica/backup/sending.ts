@@ -7,8 +7,8 @@
  * - The permission is checked again before each step, because a node that was behind may not have known the users.
  */
 
+import type { Socket, Timer } from '../../../shared/env/env.js';
 import { NodeError } from '../../config/options.js';
-import type { Socket, Timer } from '../../env/env.js';
 import { LogError } from '../../log/types.js';
 import type { Consensus } from '../consensus.js';
 import type { ReplicaCore } from '../host.js';

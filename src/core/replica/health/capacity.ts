@@ -13,8 +13,8 @@
  *     member  capacity of its store ─▶ leader  smallest of all voters ─▶ limit, in an entry
  *
  * With a limit above 3 GiB, a member's capacity depends on the size of its arenas and not on the data. Its heap then
- * bounds only the resident bytes (src/store/resident.ts). All such heaps are equal, so the leader's own estimate sets
- * their limit. No operator can enlarge a heap, so that limit also rises again by itself.
+ * bounds only the resident bytes (src/core/store/resident.ts). All such heaps are equal, so the leader's own estimate
+ * sets their limit. No operator can enlarge a heap, so that limit also rises again by itself.
  *
  * ## Invariants
  *
@@ -27,7 +27,7 @@
  * than that.
  */
 
-import { MIB } from '../../base/sizes.js';
+import { MIB } from '../../../shared/base/sizes.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { HEAP_LIMIT_BYTES } from '../../store/resident.js';

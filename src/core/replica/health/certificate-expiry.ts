@@ -3,9 +3,9 @@
  * four weeks.
  */
 
+import { dateText } from '../../../shared/env/date-text.js';
+import type { Env } from '../../../shared/env/env.js';
 import type { NodeLog } from '../../config/options.js';
-import { dateText } from '../../env/date-text.js';
-import type { Env } from '../../env/env.js';
 
 export const dayMs = 86_400_000;
 export const warningPeriodMs = 28 * dayMs;

@@ -3,10 +3,10 @@
  * that stays connected would fail at its next reconnect, typically during a failover.
  */
 
+import { dateText } from '../../../shared/env/date-text.js';
+import type { Clock, Socket } from '../../../shared/env/env.js';
+import { NODE_PREFIX } from '../../../shared/protocol/certificate-names.js';
 import type { NodeLog } from '../../config/options.js';
-import { dateText } from '../../env/date-text.js';
-import type { Clock, Socket } from '../../env/env.js';
-import { NODE_PREFIX } from '../../protocol/certificate-names.js';
 import { dayMs, warningPeriodMs } from './certificate-expiry.js';
 
 const scanEveryMs = 3_600_000;

@@ -2,7 +2,7 @@
  * Finds members that are clearly slower than the others. A suspect's frequent waits are compared with another member's
  * longest wait, so trouble that all members share accuses none. Neither does a missing measurement.
  */
-import type { Wait } from '../../base/waits.js';
+import type { Wait } from '../../../shared/base/waits.js';
 import type { NodeId } from '../../raft/types.js';
 
 /** What one member has measured. Later releases may add fields. */

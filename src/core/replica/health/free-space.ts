@@ -24,8 +24,8 @@
  *   is free space.
  */
 
+import type { LogEvent } from '../../../shared/env/log-event.js';
 import type { LogLevel } from '../../config/options.js';
-import type { LogEvent } from '../../env/log-event.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { onlyDeletes } from '../../store/entry-operations.js';

@@ -9,15 +9,15 @@
  *     the ring of changes                       2 to 32     `ringBytes`
  *     clients' requests and replies             see there   `clientPoolBytes`
  *     arenas, from 6 GiB on                     see there   `arenaBytes`
- *     threads of long requests                  the rest    `threadCount`, src/env/real-thread-main.ts
+ *     threads of long requests                  the rest    `threadCount`, src/shared/env/real-thread-main.ts
  *
  * The lower figures are for 256 MiB. Not all peaks are reserved at once, because that would leave a small node no
  * memory for data. So threads, which may take most, end their request before the process runs out of memory.
  */
 
-import { MIB } from '../../base/sizes.js';
+import { MIB } from '../../../shared/base/sizes.js';
+import { MAX_LIMIT_BYTES } from '../../../shared/protocol/cluster.js';
 import { NodeError, type NodeOptions } from '../../config/options.js';
-import { MAX_LIMIT_BYTES } from '../../protocol/cluster.js';
 import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 
 /**
@@ -83,7 +83,7 @@ export const ringBytes = (options: NodeOptions): number =>
 /** Bytes of entries that the log keeps in memory after they are written. */
 export const logCacheBytes = (options: MemoryOptions): number => clampedMemoryShare(options, 1 / 64, 8, 32);
 
-/** The limit of each pool of client memory (src/server/clients/memory/client-memory.ts). */
+/** The limit of each pool of client memory (src/node/server/clients/memory/client-memory.ts). */
 export function clientPoolBytes(options: MemoryOptions) {
   const { memoryBytes = Number.POSITIVE_INFINITY } = options;
   // Subtract the memory of the program and one worker thread first, because the allocator retains their peak usage.

@@ -6,9 +6,9 @@
  * therefore also looks at its counts of such replies.
  */
 
-import { formatBytes, MIB } from '../../base/sizes.js';
-import { Alarm } from '../../env/alarm.js';
-import { diskRemedy, type MemoryLevel, memoryLevelOf, memoryText } from '../../protocol/shortage.js';
+import { formatBytes, MIB } from '../../../shared/base/sizes.js';
+import { Alarm } from '../../../shared/env/alarm.js';
+import { diskRemedy, type MemoryLevel, memoryLevelOf, memoryText } from '../../../shared/protocol/shortage.js';
 import { nearerLimit } from '../../store/resident.js';
 import type { Application } from '../application.js';
 import type { ReplicaCore } from '../host.js';

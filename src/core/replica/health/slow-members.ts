@@ -7,8 +7,8 @@
  * - Members exchange their vitals only while those of one look bad, so a healthy cluster sends nothing more.
  */
 
-import { describeTolerance, type SlowMember } from '../../base/member-warnings.js';
-import { Waits } from '../../base/waits.js';
+import { describeTolerance, type SlowMember } from '../../../shared/base/member-warnings.js';
+import { Waits } from '../../../shared/base/waits.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Links } from '../links.js';
 import type { Peers } from '../peers/peer-requests.js';

@@ -31,9 +31,9 @@
  * move.
  */
 
-import { toHex } from '../../base/bytes.js';
+import { toHex } from '../../../shared/base/bytes.js';
+import type { ClusterStatus } from '../../../shared/protocol/cluster.js';
 import { NodeError } from '../../config/options.js';
-import type { ClusterStatus } from '../../protocol/cluster.js';
 import type { VoteRequest } from '../../raft/types.js';
 import type { ReplicaCore, RunningHost } from '../host.js';
 import type { Links } from '../links.js';

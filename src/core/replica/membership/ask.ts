@@ -1,7 +1,7 @@
-/** Asks a node one question over the cluster exchange (src/protocol/cluster.ts). */
-import type { Env, Socket } from '../../env/env.js';
-import { isUnreachable, whyClosed } from '../../env/reasons.js';
-import { parseAddress } from '../../protocol/address.js';
+/** Asks a node one question over the cluster exchange (src/shared/protocol/cluster.ts). */
+import type { Env, Socket } from '../../../shared/env/env.js';
+import { isUnreachable, whyClosed } from '../../../shared/env/reasons.js';
+import { parseAddress } from '../../../shared/protocol/address.js';
 import {
   CLUSTER_REPLY_BYTES,
   type ClusterError,
@@ -12,7 +12,7 @@ import {
   type Fields,
   parseReply,
   tryStatus,
-} from '../../protocol/cluster.js';
+} from '../../../shared/protocol/cluster.js';
 import { nodeCertificateProblem } from './certificates.js';
 
 /** The end of the error with which a node that has no cluster answers a request for the leader. */

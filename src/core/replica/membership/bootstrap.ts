@@ -13,7 +13,7 @@
  * committed write. So it asks to be replaced instead (joining.ts).
  */
 
-import { equalBytes, toHex } from '../../base/bytes.js';
+import { equalBytes, toHex } from '../../../shared/base/bytes.js';
 import type { PeerAddress } from '../../config/options.js';
 import type { BootstrapRecord } from '../../log/types.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';

@@ -5,9 +5,9 @@
  * for every member that the cluster knows at that host. A certificate that names another node never serves, so two
  * nodes on one machine cannot take each other's place.
  */
-import type { Encryption, Tls } from '../../env/env.js';
-import { parseAddress } from '../../protocol/address.js';
-import { NODE_PREFIX, nodeUri } from '../../protocol/certificate-names.js';
+import type { Encryption, Tls } from '../../../shared/env/env.js';
+import { parseAddress } from '../../../shared/protocol/address.js';
+import { NODE_PREFIX, nodeUri } from '../../../shared/protocol/certificate-names.js';
 import type { NodeId } from '../../raft/types.js';
 import { type Refusal, refuse } from '../../transport/refusal.js';
 

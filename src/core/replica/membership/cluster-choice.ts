@@ -15,7 +15,9 @@
  * decides.
  */
 
-import { equalBytes, toHex } from '../../base/bytes.js';
+import { equalBytes, toHex } from '../../../shared/base/bytes.js';
+import type { Timer } from '../../../shared/env/env.js';
+import { isAddress } from '../../../shared/protocol/address.js';
 import {
   aloneReason,
   NodeError,
@@ -24,10 +26,8 @@ import {
   type PeerAddress,
   StrayClusterError,
 } from '../../config/options.js';
-import type { Timer } from '../../env/env.js';
 import { abandon } from '../../log/recovery/abandon.js';
 import type { BootstrapRecord } from '../../log/types.js';
-import { isAddress } from '../../protocol/address.js';
 import { type Refusal, refuse } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../data-directory.js';

@@ -1,6 +1,6 @@
 /**
  * Finds out which cluster a node belongs to when only other nodes know. It asks them for their list of members
- * (src/protocol/cluster.ts).
+ * (src/shared/protocol/cluster.ts).
  *
  * ## Concept
  *
@@ -28,10 +28,10 @@
  * - A node asks each address one question at a time, and repeats it after a pause until the answer decides.
  */
 
-import { equalBytes, toHex } from '../../base/bytes.js';
+import { equalBytes, toHex } from '../../../shared/base/bytes.js';
+import { parseAddress } from '../../../shared/protocol/address.js';
+import type { ClusterStatus } from '../../../shared/protocol/cluster.js';
 import { hostFlags, NodeError } from '../../config/options.js';
-import { parseAddress } from '../../protocol/address.js';
-import type { ClusterStatus } from '../../protocol/cluster.js';
 import type { Hello } from '../../transport/types.js';
 import type { RunningHost } from '../host.js';
 import { askStatus } from './ask.js';

@@ -11,7 +11,7 @@
  *     seen-incarnations    CRC32C of the rest, 8 hexadecimal digits; then a line each: identity, starts, nonce
  */
 
-import { catchDiskError } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
 import { readWhole, writeAtomically } from '../../log/files.js';
 import { crc32c } from '../../store/crc32c.js';
 import { type Origin, originKey, type Store } from '../../store/store.js';

@@ -11,10 +11,10 @@
  * the node first asks each address for its cluster and members.
  */
 
-import { toHex } from '../../base/bytes.js';
+import { toHex } from '../../../shared/base/bytes.js';
+import { type ClusterStatus, type Fields, type JoinAnswer, readJoinAnswer } from '../../../shared/protocol/cluster.js';
 import type { NodeErrorCode, PeerAddress } from '../../config/options.js';
 import type { BootstrapRecord } from '../../log/types.js';
-import { type ClusterStatus, type Fields, type JoinAnswer, readJoinAnswer } from '../../protocol/cluster.js';
 import type { BaseHost } from '../host.js';
 import { type Answer, askNode, askStatus, noClusterText } from './ask.js';
 import { isSuccessorOf } from './lineage.js';

@@ -11,8 +11,8 @@
  * All ids here are 32 hexadecimal digits. Two unrelated ids seem related with a probability of about 2^-39.
  */
 
-import { toHex } from '../../base/bytes.js';
-import type { Random } from '../../env/env.js';
+import { toHex } from '../../../shared/base/bytes.js';
+import type { Random } from '../../../shared/env/env.js';
 
 const nameOf = (cluster: string): string => cluster.slice(0, 10);
 const parentOf = (cluster: string): string => cluster.slice(12, 22);

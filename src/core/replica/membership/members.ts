@@ -3,8 +3,8 @@
  *
  * Raft identifies members by id alone. This record says which node may speak for an id: its address, and the identity
  * of its data directory. Each change of the membership is a config entry with the whole new record
- * (src/store/config.ts). So the newest record in a log is complete by itself, and each snapshot contains the one that
- * was applied last.
+ * (src/core/store/config.ts). So the newest record in a log is complete by itself, and each snapshot contains the one
+ * that was applied last.
  *
  * ```
  *  0  u16  format: 1
@@ -34,7 +34,7 @@
  * Invariants: an id occurs once. No two members have the same address, except removed ones. If a member lost its
  * directory, a committed entry removes it before its new directory joins, so two directories never count under one id.
  */
-import { equalBytes } from '../../base/bytes.js';
+import { equalBytes } from '../../../shared/base/bytes.js';
 import type { PeerAddress } from '../../config/options.js';
 import type { Membership } from '../../raft/types.js';
 

@@ -20,7 +20,7 @@
  * - A node with `--moved` dials no address merely because its directory had recorded it.
  */
 
-import { equalBytes, toHex } from '../../base/bytes.js';
+import { equalBytes, toHex } from '../../../shared/base/bytes.js';
 import type { PeerAddress } from '../../config/options.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';

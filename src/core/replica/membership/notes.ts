@@ -18,8 +18,8 @@
  *   before it opens the log, which may have lost the record of the members. After a crash the note may lag behind by
  *   one change. Earlier versions leave it empty.
  */
-import { catchDiskError } from '../../env/disk-errors.js';
-import type { Disk, Env } from '../../env/env.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import type { Disk, Env } from '../../../shared/env/env.js';
 import { readWhole, writeAtomically } from '../../log/files.js';
 
 type NoteName = 'claim' | 'stray' | 'alone' | 'began' | 'others' | 'restored' | 'moved' | 'left';

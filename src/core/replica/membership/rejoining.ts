@@ -16,19 +16,19 @@
  * ## Invariants
  *
  * - While the node *withholds* service, it takes no write and gives no read index, neither to its own clients nor to
- *   learners. Nor does it answer GET key STALE, or hand out a reader (src/embed/thread.ts). It withholds until it has
- *   asked all nodes once, and until a majority of `--peers` are voters.
+ *   learners. Nor does it answer GET key STALE, or hand out a reader (src/node/embed/thread.ts). It withholds until it
+ *   has asked all nodes once, and until a majority of `--peers` are voters.
  * - Learners become voters only in a step that makes this majority. So the node leads for as long as it withholds.
  * - Of several directories that were restored for the same `--peers`, at most one serves: majorities overlap, and a
  *   directory belongs to one cluster.
  * - While it withholds, it stops if a node that it asks, or one that dials it, stays in another cluster.
  */
 
-import { toHex } from '../../base/bytes.js';
+import { toHex } from '../../../shared/base/bytes.js';
+import type { Timer } from '../../../shared/env/env.js';
+import { isAddress } from '../../../shared/protocol/address.js';
+import type { ClusterStatus } from '../../../shared/protocol/cluster.js';
 import { NodeError, type PeerAddress } from '../../config/options.js';
-import type { Timer } from '../../env/env.js';
-import { isAddress } from '../../protocol/address.js';
-import type { ClusterStatus } from '../../protocol/cluster.js';
 import { addressesToAsk } from '../data-directory.js';
 import type { ReplicaCore, RunningHost } from '../host.js';
 import type { Links } from '../links.js';

@@ -16,10 +16,10 @@
  * store's record, or else the bootstrap record.
  */
 
-import { equalBytes } from '../../base/bytes.js';
-import { HEADER_BYTES } from '../../base/format.js';
+import { equalBytes } from '../../../shared/base/bytes.js';
+import { HEADER_BYTES } from '../../../shared/base/format.js';
+import type { Timer } from '../../../shared/env/env.js';
 import type { PeerAddress } from '../../config/options.js';
-import type { Timer } from '../../env/env.js';
 import type { Log } from '../../log/log.js';
 import { RecordOffset } from '../../log/record.js';
 import type { BootstrapRecord } from '../../log/types.js';

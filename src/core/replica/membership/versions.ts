@@ -37,13 +37,13 @@
  * moment when the leader raises the version, that member stops.
  */
 
-import { assert } from '../../base/assert.js';
-import { HEADER_BYTES } from '../../base/format.js';
+import { assert } from '../../../shared/base/assert.js';
+import { HEADER_BYTES } from '../../../shared/base/format.js';
+import { FIRST_VERSION, HISTORY_VERSION, MIN_WRITE_VERSION } from '../../../shared/protocol/data-versions.js';
+import { isSupportedPeer, upgradePath } from '../../../shared/protocol/release.js';
+import { lateHoldMessage } from '../../../shared/protocol/version-hold.js';
 import { NodeError } from '../../config/options.js';
 import { RecordOffset } from '../../log/record.js';
-import { FIRST_VERSION, HISTORY_VERSION, MIN_WRITE_VERSION } from '../../protocol/data-versions.js';
-import { isSupportedPeer, upgradePath } from '../../protocol/release.js';
-import { lateHoldMessage } from '../../protocol/version-hold.js';
 import { memberIds } from '../../raft/membership.js';
 import type { Entry, NodeId } from '../../raft/types.js';
 import { numberOf, VERSION_KEY, versionOfConfig } from '../../store/config.js';

@@ -2,7 +2,7 @@
  * What a node counts only for its metrics (table.ts). Durations are taken once for a batch or a tick, never for a
  * command; the kernel counts commands (assembly/front/command-stats.ts).
  */
-import type { Clock } from '../../env/env.js';
+import type { Clock } from '../../../shared/env/env.js';
 import type { NodeId } from '../../raft/types.js';
 import { errorCode, errorKind } from '../../store/command-stats.js';
 

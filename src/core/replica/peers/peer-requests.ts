@@ -12,8 +12,8 @@
  * may outlive the process that asked.
  */
 
-import type { Timer } from '../../env/env.js';
-import { type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
+import type { Timer } from '../../../shared/env/env.js';
+import { type RespValue, respRequest, respValue } from '../../../shared/protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import { MAX_PEER_REQUEST_BYTES, type PeerRequest, type PeerResponse } from '../../transport/types.js';
 import type { ReplicaCore } from '../host.js';

@@ -2,7 +2,7 @@
  * The table of peer requests: the arguments and the answer of each. Senders and handlers take their types from it.
  *
  * On the wire, a request is a RESP array of its name and its arguments. Strings are bytes as Latin-1 text. Members of
- * different releases exchange these requests, so a released row must not change (test/replica/peer-table.test.ts).
+ * different releases exchange these requests, so a released row must not change (test/core/replica/peer-table.test.ts).
  */
 
 type Decimal = `${number}`;
@@ -37,7 +37,7 @@ interface PeerRequests {
   etcd(what: 'url'): string;
   /** Returns the member's running long requests, as JSON. */
   running(what: 'requests'): string;
-  /** Exchanges what two members have measured, as JSON (src/replica/health/comparison.ts). */
+  /** Exchanges what two members have measured, as JSON (src/core/replica/health/comparison.ts). */
   vitals(json: string): string;
 
   /** Delivers a batch with the kind, channel, text and age of each message. Returns their subscriber counts. */
@@ -51,7 +51,7 @@ interface PeerRequests {
 
   /** Returns the key of a `SCAN` cursor, or 0. With `relay`, the leader also asks the other members. */
   cursor(reach: 'own' | 'relay', scope: string, cursor: string): string | 0;
-  /** Performs one step of a long request's reservation (src/executor/long/reservations.ts). */
+  /** Performs one step of a long request's reservation (src/execution/executor/long/reservations.ts). */
   reserve(...args: ReserveArgs): number;
   /** Ends long scripts, and returns their number. */
   kill(kind: 'scripts' | 'functions'): number;

@@ -1,7 +1,7 @@
 /** `backup restore`: makes an empty directory a new cluster of one, with the state in a backup. */
 
+import type { Disk, Env } from '../../../shared/env/env.js';
 import { NodeError } from '../../config/options.js';
-import type { Disk, Env } from '../../env/env.js';
 import { join } from '../../log/files.js';
 import { readMeta } from '../../log/meta.js';
 import { contentOf, finishReplacement, isBeingReplaced } from '../../log/recovery/replacement.js';

@@ -7,16 +7,16 @@
  * Invariant: the directory is not modified until the other members have been asked and the operator has agreed.
  */
 
-import { toHex } from '../../base/bytes.js';
+import { toHex } from '../../../shared/base/bytes.js';
+import type { Env } from '../../../shared/env/env.js';
+import type { ClusterStatus } from '../../../shared/protocol/cluster.js';
 import { NodeError } from '../../config/options.js';
-import type { Env } from '../../env/env.js';
 import { join } from '../../log/files.js';
 import { inspectLog, type ReadOnlyLog } from '../../log/log.js';
 import { META_FILE } from '../../log/meta.js';
 import { readHeader } from '../../log/record.js';
 import { finishReplacement, isBeingReplaced } from '../../log/recovery/replacement.js';
 import { DAMAGED_FILE } from '../../log/recovery/salvage.js';
-import type { ClusterStatus } from '../../protocol/cluster.js';
 import { MEMBERS_KEY } from '../../store/config.js';
 import { recordToApply } from '../../store/rounds.js';
 import type { Store } from '../../store/store.js';

@@ -6,9 +6,9 @@
  * content. So the store is read twice: once to compute them, and once for the content.
  */
 
-import { getU32, getU64, putU32, putU64 } from '../../base/bytes.js';
-import { pad4 } from '../../base/format.js';
-import { StateHasher } from '../../base/state-hash.js';
+import { getU32, getU64, putU32, putU64 } from '../../../shared/base/bytes.js';
+import { pad4 } from '../../../shared/base/format.js';
+import { StateHasher } from '../../../shared/base/state-hash.js';
 import { isUserKind, Kind } from '../../store/collections.js';
 import { HISTORY_KEY, historyMark } from '../../store/history.js';
 import {

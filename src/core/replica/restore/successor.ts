@@ -15,10 +15,10 @@
  * Invariant: after a crash at any point, the directory has its old content or the whole new one (replacement.ts).
  */
 
+import { dateText } from '../../../shared/env/date-text.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import { DiskError, type Env } from '../../../shared/env/env.js';
 import { NodeError, type NodeLog } from '../../config/options.js';
-import { dateText } from '../../env/date-text.js';
-import { catchDiskError } from '../../env/disk-errors.js';
-import { DiskError, type Env } from '../../env/env.js';
 import { writeAtomically } from '../../log/files.js';
 import { type Log, openLog } from '../../log/log.js';
 import { clearStaging, commitReplacement, finishReplacement, stagingOf } from '../../log/recovery/replacement.js';

@@ -7,8 +7,8 @@
  * then still has space for the snapshot that repairs the state.
  */
 
-import { catchDiskError } from '../../env/disk-errors.js';
-import { type Disk, DiskError, type DiskFile } from '../../env/env.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import { type Disk, DiskError, type DiskFile } from '../../../shared/env/env.js';
 import { write } from '../../log/files.js';
 import type { ReplicaCore } from '../host.js';
 

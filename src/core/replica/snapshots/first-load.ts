@@ -8,9 +8,9 @@
  * Invariant: after `finish` the store holds the snapshot that the log continues, and no record of any other.
  */
 
-import { assert } from '../../base/assert.js';
-import { equalBytes } from '../../base/bytes.js';
-import type { Timers } from '../../env/env.js';
+import { assert } from '../../../shared/base/assert.js';
+import { equalBytes } from '../../../shared/base/bytes.js';
+import type { Timers } from '../../../shared/env/env.js';
 import type { Log } from '../../log/log.js';
 import type { SnapshotInfo, SnapshotReader } from '../../log/types.js';
 import type { SnapshotState } from '../../store/snapshot.js';

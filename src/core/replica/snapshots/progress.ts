@@ -1,7 +1,7 @@
 /** Logs the progress of slow steps, whose duration grows with the data. */
 
+import type { Clock } from '../../../shared/env/env.js';
 import type { NodeLog } from '../../config/options.js';
-import type { Clock } from '../../env/env.js';
 
 const logIntervalMs = 5_000;
 

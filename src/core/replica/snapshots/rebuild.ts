@@ -13,8 +13,8 @@
  * records that the state is wrong, and which members have the right one.
  */
 
-import { catchDiskError } from '../../env/disk-errors.js';
-import { DiskError } from '../../env/env.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import { DiskError } from '../../../shared/env/env.js';
 import { readWhole, writeAtomically } from '../../log/files.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';

@@ -22,7 +22,7 @@
  * before it loads the content: Raft must know the members, and the node must not load a version that it does not
  * support.
  */
-import { getHash, getU32, getU64, putHash, putU32, putU64 } from '../../base/bytes.js';
+import { getHash, getU32, getU64, putHash, putU32, putU64 } from '../../../shared/base/bytes.js';
 import type { NewSnapshot } from '../../log/types.js';
 import { membershipProblem } from '../../raft/membership.js';
 import { isValidState, type SnapshotState } from '../../store/snapshot.js';

@@ -10,9 +10,9 @@
  *     log grown ─▶ pin ─▶ chunk, write, chunk, write … ─▶ unpin ─▶ finish ─▶ compact
  *
  * The log may grow to `snapshotLogBytes`, or to twice the newest snapshot if that is more: so a node does not write a
- * large state again and again for a little log. On a small disk the log gets less (src/log/space/space.ts). If it finds
- * no space for its next segment, the node takes a snapshot at once. Otherwise a node that has restarted replays its
- * log first, because an earlier snapshot would let it drop little of that log.
+ * large state again and again for a little log. On a small disk the log gets less (src/core/log/space/space.ts). If it
+ * finds no space for its next segment, the node takes a snapshot at once. Otherwise a node that has restarted replays
+ * its log first, because an earlier snapshot would let it drop little of that log.
  *
  * ## Invariants
  *
@@ -30,7 +30,7 @@
  * shorten its log, and so free space. When space becomes free, the node tries again soon, before the log takes it.
  */
 
-import { assert } from '../../base/assert.js';
+import { assert } from '../../../shared/base/assert.js';
 import { BLOCK_CONTENT, MAX_WRITE_BLOCKS } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type NewSnapshot, type SnapshotWriter } from '../../log/types.js';
 import type { Applier } from '../applier.js';

@@ -24,7 +24,7 @@
  * snapshot that covers what it has applied.
  */
 
-import { assert } from '../../base/assert.js';
+import { assert } from '../../../shared/base/assert.js';
 import type { SnapshotInfo } from '../../log/types.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId, Message as RaftMessage, Ready } from '../../raft/types.js';

@@ -7,7 +7,7 @@
  * time. There is at most one timer, and none without deadlines.
  */
 
-import type { Timer } from '../../env/env.js';
+import type { Timer } from '../../../shared/env/env.js';
 import type { Consensus } from '../consensus.js';
 import type { ReplicaCore } from '../host.js';
 

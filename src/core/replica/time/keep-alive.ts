@@ -5,7 +5,7 @@
  *
  * Invariant: only work with a bounded budget reads this clock, so a leader that hangs is still replaced.
  */
-import type { Clock } from '../../env/env.js';
+import type { Clock } from '../../../shared/env/env.js';
 import type { ReplicaCore } from '../host.js';
 import type { Links } from '../links.js';
 

@@ -3,18 +3,18 @@
  * it: a new leader continues from the time of the last entry in its log, by its own monotonic clock. It adds the time
  * between receiving that entry and its last contact with the old leader. Otherwise the time to live of all keys would
  * be extended when a leader crashes after a while without writes. A short time without a leader does not count, nor
- * does the time for which a long request holds it (src/executor/long/reservations.ts). A long one counts as far as a
- * majority has measured it (outages.ts).
+ * does the time for which a long request holds it (src/execution/executor/long/reservations.ts). A long one counts as
+ * far as a majority has measured it (outages.ts).
  *
  * Nobody can renew a lease during an outage, so the leader must extend the leases before it counts one
- * (src/executor/leases.ts). Until then the outage is *pending*: log time stands still, and no client is served. The
- * entries meanwhile carry the outage as their wall lead, so it survives the death of this leader.
+ * (src/execution/executor/leases.ts). Until then the outage is *pending*: log time stands still, and no client is
+ * served. The entries meanwhile carry the outage as their wall lead, so it survives the death of this leader.
  *
  * Invariant: between two stamps, no more log time passes than real time, whichever nodes stamp them, as long as their
  * clocks run equally fast, and the wall clocks of a majority do not move forward across a reboot. This holds
  * because a node never receives an entry before it was stamped. So no key expires too early.
  */
-import type { Clock } from '../../env/env.js';
+import type { Clock } from '../../../shared/env/env.js';
 import { isCorrupt } from '../../log/files.js';
 import type { Log } from '../../log/log.js';
 import { type Header, readHeader, stampedMs } from '../../log/record.js';
@@ -26,7 +26,7 @@ const wallJitterMs = 10;
 /** The highest wall lead that a header can hold. */
 const maxLeadMs = 2 ** 32 - 1;
 
-/** The times of an entry, in ms (src/log/record.ts). */
+/** The times of an entry, in ms (src/core/log/record.ts). */
 export type Stamp = Pick<Header, 'logTime' | 'wall' | 'wallLead'>;
 
 const pendingIn = ({ wallLead }: Stamp): number => (wallLead > wallJitterMs ? wallLead : 0);

@@ -14,7 +14,7 @@
  *
  * Invariant: once written, the file gives a log time that is not ahead of the running member's.
  */
-import type { Clock } from '../../env/env.js';
+import type { Clock } from '../../../shared/env/env.js';
 import type { ReplicaCore } from '../host.js';
 import { SectorNote } from '../sector-note.js';
 

@@ -3,7 +3,7 @@
  * ticks at once, and wakes up half as often. A tick is *late* if it comes much later than it should, because the
  * process or its machine stood still.
  */
-import type { Timer, Timers } from '../../env/env.js';
+import type { Timer, Timers } from '../../../shared/env/env.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Role } from '../../raft/types.js';
 

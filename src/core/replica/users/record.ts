@@ -1,5 +1,5 @@
 /**
- * The users of the cluster: the replicated record `users` (src/store/config.ts), and what it says of each.
+ * The users of the cluster: the replicated record `users` (src/core/store/config.ts), and what it says of each.
  *
  * The record is JSON. Prefixes are bytes, a character each. Secrets of hexadecimal digits are kept in base64, so that a
  * thousand fit:
@@ -12,9 +12,9 @@
  * Invariants: a name occurs once. Without a record, and in one that does not name it, `default` may do everything and
  * has no password, as on clusters from before there were users.
  */
-import { overridesOf } from '../../protocol/command-rules.js';
-import { categories, EVERY_CATEGORY } from '../../protocol/needs.js';
-import type { Permissions, Rule } from '../../protocol/permissions.js';
+import { overridesOf } from '../../../shared/protocol/command-rules.js';
+import { categories, EVERY_CATEGORY } from '../../../shared/protocol/needs.js';
+import type { Permissions, Rule } from '../../../shared/protocol/permissions.js';
 
 /** The user of connections that have not logged in. */
 export const DEFAULT_USER = 'default';
@@ -44,7 +44,7 @@ export type UserList = readonly User[];
 const EVERY_ACCESS = 7;
 const FORMAT = 1;
 
-/** Names that begin with @ are reserved for built-in users (src/protocol/local-admin.ts). */
+/** Names that begin with @ are reserved for built-in users (src/shared/protocol/local-admin.ts). */
 export const isUserName = (name: string): boolean => /^(?!@)[^\s\p{C}]{1,128}$/u.test(name);
 
 export const newUser = (name: string): User => ({

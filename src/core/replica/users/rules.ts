@@ -5,9 +5,9 @@
  * `>password` and `<password` are not among the rules here: the node that is asked replaces them by `#secret` and
  * `!secret` (acl.ts), so no password leaves it.
  */
-import { bitsOfRule, commandsNamed, counterpartOf } from '../../protocol/command-rules.js';
-import { Access, categories, EVERY_CATEGORY } from '../../protocol/needs.js';
-import { isUnsupportedCommand } from '../../protocol/unsupported-commands.js';
+import { bitsOfRule, commandsNamed, counterpartOf } from '../../../shared/protocol/command-rules.js';
+import { Access, categories, EVERY_CATEGORY } from '../../../shared/protocol/needs.js';
+import { isUnsupportedCommand } from '../../../shared/protocol/unsupported-commands.js';
 import { newUser, type User, type UserRule } from './record.js';
 import { isSecret } from './secrets.js';
 

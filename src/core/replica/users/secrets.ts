@@ -9,7 +9,7 @@
  * Before data version 6 the second form is `scrypt:salt:key`: scrypt of the password itself, with N = 2^14, r = 8 and
  * p = 1. Such hashes stay valid.
  */
-import type { Env, ScryptCost, Secrets } from '../../env/env.js';
+import type { Env, ScryptCost, Secrets } from '../../../shared/env/env.js';
 
 const SALT_BYTES = 16;
 /** The 16 MiB parameter set from OWASP's Password Storage Cheat Sheet. */

@@ -10,9 +10,9 @@
  * term.
  */
 
+import { LOCAL_USER } from '../../../shared/protocol/local-admin.js';
+import type { Permissions } from '../../../shared/protocol/permissions.js';
 import { RecordOffset } from '../../log/record.js';
-import { LOCAL_USER } from '../../protocol/local-admin.js';
-import type { Permissions } from '../../protocol/permissions.js';
 import type { Entry } from '../../raft/types.js';
 import { USERS_KEY } from '../../store/config.js';
 import { EntryType } from '../../store/store.js';

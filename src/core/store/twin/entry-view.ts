@@ -1,4 +1,4 @@
-import { allocate, type Latin1Buffer } from '../../base/latin1.js';
+import { allocate, type Latin1Buffer } from '../../../shared/base/latin1.js';
 
 /**
  * Views of the whole buffer that contains an entry: as bytes, and as words in the machine's byte order (little-endian).

@@ -33,8 +33,8 @@
  */
 
 import { getHeapStatistics } from 'node:v8';
-import { HEADER_BYTES } from '../../base/format.js';
-import { allocate } from '../../base/latin1.js';
+import { HEADER_BYTES } from '../../../shared/base/format.js';
+import { allocate } from '../../../shared/base/latin1.js';
 import { ValueType } from '../collections.js';
 import { type Config, encodeConfig } from '../config.js';
 import { crc32c } from '../crc32c.js';

@@ -1,7 +1,7 @@
 /** RANGE in a COMMIT: whether the keys of a range are still the same (docs/internals/formats.md, "Ranges"). */
-import { allocate } from '../../base/latin1.js';
-import { HashSum, StateHasher } from '../../base/state-hash.js';
-import { WIPE_VERSION } from '../../protocol/data-versions.js';
+import { allocate } from '../../../shared/base/latin1.js';
+import { HashSum, StateHasher } from '../../../shared/base/state-hash.js';
+import { WIPE_VERSION } from '../../../shared/protocol/data-versions.js';
 import type { EntryView } from './entry-view.js';
 import type { Table } from './table.js';
 

@@ -3,7 +3,7 @@
  * assembly/apply/operations/sessions.ts explains the reasons for the rules.
  */
 
-import { quote } from '../../base/quote.js';
+import { quote } from '../../../shared/base/quote.js';
 import {
   encodeSessionHead,
   i64,

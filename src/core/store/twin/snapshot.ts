@@ -2,9 +2,9 @@
  * Writes and loads snapshots of the twin. ../snapshot.ts defines the interface and its rules.
  */
 
-import { pad4 } from '../../base/format.js';
-import { allocate } from '../../base/latin1.js';
-import { StateHasher } from '../../base/state-hash.js';
+import { pad4 } from '../../../shared/base/format.js';
+import { allocate } from '../../../shared/base/latin1.js';
+import { StateHasher } from '../../../shared/base/state-hash.js';
 import { isUserKind, Kind, type ValueType } from '../collections.js';
 import {
   isValidState,

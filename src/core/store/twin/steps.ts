@@ -4,9 +4,17 @@
  * all new states or none.
  */
 
-import { Condition, DeadlineCondition, DeadlineEffect, Effect, HEAD_BYTES, Outcome, pad4 } from '../../base/format.js';
-import type { Latin1Buffer } from '../../base/latin1.js';
-import { quote } from '../../base/quote.js';
+import {
+  Condition,
+  DeadlineCondition,
+  DeadlineEffect,
+  Effect,
+  HEAD_BYTES,
+  Outcome,
+  pad4,
+} from '../../../shared/base/format.js';
+import type { Latin1Buffer } from '../../../shared/base/latin1.js';
+import { quote } from '../../../shared/base/quote.js';
 import { isString } from '../collections.js';
 import { type LiveRecord, logicalSize } from '../store.js';
 import type { Texts } from '../texts.js';

@@ -2,9 +2,9 @@
  * Splits lines into arguments, looks up commands and parses integers (docs/internals/protocol.md). A string holds
  * bytes, one Latin-1 character each.
  */
-import { quote } from '../../base/quote.js';
-import type { Command, MessageName } from '../../protocol/commands.js';
-import { helpLines, lineCommands } from '../../protocol/line-commands.js';
+import { quote } from '../../../shared/base/quote.js';
+import type { Command, MessageName } from '../../../shared/protocol/commands.js';
+import { helpLines, lineCommands } from '../../../shared/protocol/line-commands.js';
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;

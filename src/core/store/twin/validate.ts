@@ -15,7 +15,7 @@ import {
   OpFlag,
   Outcome,
   pad4,
-} from '../../base/format.js';
+} from '../../../shared/base/format.js';
 import {
   ATOMIC_VERSION,
   HISTORY_VERSION,
@@ -24,7 +24,7 @@ import {
   ROUND_VERSION,
   STEP_VERSION,
   WIPE_VERSION,
-} from '../../protocol/data-versions.js';
+} from '../../../shared/protocol/data-versions.js';
 import { MAX_AUTHOR_BYTES } from '../history.js';
 import { isSessionNumber } from '../session-record.js';
 import type { EntryView } from './entry-view.js';

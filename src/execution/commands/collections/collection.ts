@@ -4,9 +4,10 @@
  *
  * Invariant: nothing reaches the keyspace before `save`. A key has one open Collection at a time.
  */
-import { assert, InvariantError } from '../../base/assert.js';
+
+import { type CollectionType, noPages, ValueType } from '../../../core/store/collections.js';
+import { assert, InvariantError } from '../../../shared/base/assert.js';
 import { addCost } from '../../lua/deferred-cost.js';
-import { type CollectionType, noPages, ValueType } from '../../store/collections.js';
 import { type Item, type Keyspace, wrongType } from '../keyspace.js';
 import { endMark, entryEnd } from './entries.js';
 import { headBytesOf, type PageSpace, Pages } from './pages.js';

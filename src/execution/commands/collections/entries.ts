@@ -6,7 +6,7 @@
  * or in a sequence of pages, and the entry has a reference to that.
  */
 
-import { PageFormat } from '../../base/format.js';
+import { PageFormat } from '../../../shared/base/format.js';
 
 export const { maxShortBytes, endMark, largeMark, referenceBytes, prefixBytes } = PageFormat;
 /** Size of an inner entry's value: the child's page number and the number of leaf entries below it. */

@@ -4,10 +4,11 @@
  * copies and snapshots treat it as a collection, and the kernel finds its bytes by the id alone
  * (assembly/table/large.ts).
  */
-import { leafBytes, Rope } from '../../base/rope.js';
+
+import { ID_BYTES, pageKey, ValueType } from '../../../core/store/collections.js';
+import { declarationOf, MAX_KEPT_BYTES } from '../../../core/store/history.js';
+import { leafBytes, Rope } from '../../../shared/base/rope.js';
 import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
-import { ID_BYTES, pageKey, ValueType } from '../../store/collections.js';
-import { declarationOf, MAX_KEPT_BYTES } from '../../store/history.js';
 import type { Item, Keyspace } from '../keyspace.js';
 import { Contents, emptyHead } from './collection.js';
 import { emptyField, entryOf, sequenceField } from './entries.js';

@@ -7,11 +7,12 @@
  * - A collection that has cut a subtree into the trash keeps its id, and so page 0, until its key goes. Its head then
  *   follows its subtrees in the queue of trash, and page 0 is freed last.
  */
-import { assert, InvariantError } from '../../base/assert.js';
-import { PageFormat } from '../../base/format.js';
+
+import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, trashId } from '../../../core/store/collections.js';
+import { logicalSize } from '../../../core/store/store.js';
+import { assert, InvariantError } from '../../../shared/base/assert.js';
+import { PageFormat } from '../../../shared/base/format.js';
 import { addCost, read } from '../../lua/deferred-cost.js';
-import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, trashId } from '../../store/collections.js';
-import { logicalSize } from '../../store/store.js';
 import type { Keyspace } from '../keyspace.js';
 import {
   entryOf,

@@ -5,10 +5,11 @@
  *
  * Invariant: after each step, each queue record is a valid head for the remaining pages, so a new leader can resume.
  */
-import { assert } from '../../base/assert.js';
-import { pageKey, trashEndKey, trashId, trashStartKey } from '../../store/collections.js';
-import type { Effect } from '../../store/rounds.js';
-import type { Store } from '../../store/store.js';
+
+import { pageKey, trashEndKey, trashId, trashStartKey } from '../../../core/store/collections.js';
+import type { Effect } from '../../../core/store/rounds.js';
+import type { Store } from '../../../core/store/store.js';
+import { assert } from '../../../shared/base/assert.js';
 import { Contents } from './collection.js';
 import { u32, u32At } from './entries.js';
 import type { PageSpace } from './pages.js';

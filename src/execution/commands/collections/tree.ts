@@ -12,7 +12,7 @@
  * A failed assertion ends the request, which then has no effects (run-request.ts). It does not stop the node: every
  * member holds the same pages, so a damaged collection would stop one leader after the other.
  */
-import { assert, InvariantError } from '../../base/assert.js';
+import { assert, InvariantError } from '../../../shared/base/assert.js';
 import { addCost, read } from '../../lua/deferred-cost.js';
 import {
   candidatesIn,

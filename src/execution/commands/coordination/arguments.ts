@@ -1,6 +1,7 @@
 /** Parses the arguments of the commands for locks and leases. Each function throws a Failure for bad input. */
-import { holderMark, lockSuffixLength, permitsIn, stampDigits } from '../../protocol/lock-keys.js';
-import { defaultLimits } from '../../store/store.js';
+
+import { defaultLimits } from '../../../core/store/store.js';
+import { holderMark, lockSuffixLength, permitsIn, stampDigits } from '../../../shared/protocol/lock-keys.js';
 import { integerOf, maxKeyBytes } from '../arguments.js';
 import { CodedFailure } from '../replies/reply.js';
 

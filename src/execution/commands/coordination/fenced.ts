@@ -2,8 +2,8 @@
  * ATOMIC with the first clause IFHELD. The kernel runs every other ATOMIC (assembly/front/line/atomic.ts), but it can
  * neither find the place of an id nor compare the revisions of two keys. Replies and effects are the same.
  */
-import { atomicClauses } from '../../protocol/commands.js';
-import { stampDigits, stampedValue } from '../../protocol/lock-keys.js';
+import { atomicClauses } from '../../../shared/protocol/commands.js';
+import { stampDigits, stampedValue } from '../../../shared/protocol/lock-keys.js';
 import { type Command, maxKeyBytes } from '../arguments.js';
 import { deleteKey } from '../keys.js';
 import type { Keyspace } from '../keyspace.js';

@@ -2,7 +2,7 @@
  * A lease is a key and an *owner key* that has the id. Invariant: the key belongs to the lease only while both have the
  * same revision and deadline, so any other write detaches it.
  */
-import { isLockKey, lockSuffixLength, ownerKey, ownerPrefix } from '../../protocol/lock-keys.js';
+import { isLockKey, lockSuffixLength, ownerKey, ownerPrefix } from '../../../shared/protocol/lock-keys.js';
 import type { Item, Keyspace } from '../keyspace.js';
 
 const areAttached = (owner: Item | undefined, item: Item | undefined): boolean =>

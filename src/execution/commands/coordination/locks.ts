@@ -1,8 +1,9 @@
 /**
  * Locks (queue.ts) and leases (leases.ts). The caller chooses an id for each, so every command may be sent twice. A
- * waiting ACQUIRE only queues its caller here; the node that was asked waits (src/executor/waiting/lock-waiters.ts).
+ * waiting ACQUIRE only queues its caller here; the node that was asked waits
+ * (src/execution/executor/waiting/lock-waiters.ts).
  */
-import { holderMark, isLockKey, lockNameOf, ownerKey, stampDigits } from '../../protocol/lock-keys.js';
+import { holderMark, isLockKey, lockNameOf, ownerKey, stampDigits } from '../../../shared/protocol/lock-keys.js';
 import type { Family } from '../arguments.js';
 import type { Keyspace } from '../keyspace.js';
 import { Failure, Fields, ok, type Reply } from '../replies/reply.js';

@@ -1,5 +1,5 @@
 /** What a node's main thread remembers about locks. None of it is replicated. */
-import { sha1 } from '../../env/sha1.js';
+import { sha1 } from '../../../shared/env/sha1.js';
 import type { Ranking } from './ranking.js';
 
 export interface LockMemory<Keyspace> {
@@ -7,7 +7,9 @@ export interface LockMemory<Keyspace> {
   readonly releases: Releases;
 }
 
-/** The rankings of whole queues that are too long to read for each command (src/executor/waiting/rankings.ts). */
+/**
+ * The rankings of whole queues that are too long to read for each command (src/execution/executor/waiting/rankings.ts).
+ */
 export interface Rankings<Keyspace> {
   /** The ranking as this keyspace sees the queue, if the node keeps one. */
   find(keyspace: Keyspace, name: string): Ranking | undefined;

@@ -1,5 +1,5 @@
 /**
- * The queue of a lock: one *place* for each holder and waiter, ordered by its token (src/protocol/lock-keys.ts).
+ * The queue of a lock: one *place* for each holder and waiter, ordered by its token (src/shared/protocol/lock-keys.ts).
  * ranking.ts says which of them hold it.
  *
  * Invariants:
@@ -9,7 +9,7 @@
  * - The cost of a command does not grow with the queue. Waiters' keys are sorted by token, and a pointer leads from an
  *   id to its key. A command that would have to read more than a few keys asks the node's `Rankings` instead.
  */
-import { sha1 } from '../../env/sha1.js';
+import { sha1 } from '../../../shared/env/sha1.js';
 import {
   permitsIn,
   permitsKey,
@@ -20,7 +20,7 @@ import {
   stampDigits,
   stampedValue,
   unsortedKey,
-} from '../../protocol/lock-keys.js';
+} from '../../../shared/protocol/lock-keys.js';
 import { maxKeyBytes } from '../arguments.js';
 import type { Keyspace } from '../keyspace.js';
 import type { Acquisition } from './arguments.js';

@@ -7,7 +7,7 @@
  * - A lease lives until the leader ends it, whatever its deadline. So no client sees it expire and come back.
  * - All keys of a lease are deleted in one revision. A lease that has ended gets no further keys.
  */
-import { endOf } from '../../base/prefix.js';
+
 import {
   attachedIn,
   attachmentMark,
@@ -17,7 +17,8 @@ import {
   LEASE_BYTES,
   refreshKey,
   spaceOf,
-} from '../../store/history.js';
+} from '../../../core/store/history.js';
+import { endOf } from '../../../shared/base/prefix.js';
 import type { Allowed } from '../context.js';
 import type { StoredRange } from '../history/reader.js';
 import { denialOfPut, permissionDenied, refusal } from './requests.js';

@@ -7,10 +7,11 @@
  *
  * Invariant: a field disappears only through a write; otherwise WATCH, optimistic commits, tracking and watches would
  * miss it. So a command, even a read, first deletes the expired fields that it would touch. The leader deletes the
- * remaining expired fields (src/executor/fields/).
+ * remaining expired fields (src/execution/executor/fields/).
  */
+
+import { ValueType } from '../../../core/store/collections.js';
 import { addCost } from '../../lua/deferred-cost.js';
-import { ValueType } from '../../store/collections.js';
 import { type Collection, open } from '../collections/collection.js';
 import { ReplyLimit } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';

@@ -1,5 +1,5 @@
 /** The commands that set and show the TTLs of a hash's fields. */
-import { Quarters } from '../../store/reserve.js';
+import { Quarters } from '../../../core/store/reserve.js';
 import { type Command, type Family, type TimeUnit, timeUnits } from '../arguments.js';
 import type { Collection } from '../collections/collection.js';
 import { expireConditions } from '../keys.js';

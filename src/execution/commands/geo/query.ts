@@ -101,7 +101,10 @@ const commonOptions: Options = {
   DESC: { length: 0, read: () => ({ order: -1 }) },
   COUNT: { length: 1, read: (args, at) => ({ count: parseCount(args[at]!) }) },
 };
-/** Keep these argument counts in sync with src/protocol/redis-keys.ts, which uses them to find the destination key. */
+/**
+ * Keep these argument counts in sync with src/shared/protocol/redis-keys.ts, which uses them to find the destination
+ * key.
+ */
 const radiusStoreOptions: Options = {
   ...commonOptions,
   STORE: { length: 1, read: (args, at) => ({ destination: args[at]!, storesDistances: false }) },

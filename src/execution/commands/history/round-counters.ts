@@ -2,9 +2,9 @@
  * The counters of the declared keys that a round has written. The stores count only when they apply the round, but its
  * later requests need the same numbers.
  *
- * Invariant: these equal what the stores will write (src/store/twin/history.ts).
+ * Invariant: these equal what the stores will write (src/core/store/twin/history.ts).
  */
-import { type Declaration, declarationOf } from '../../store/history.js';
+import { type Declaration, declarationOf } from '../../../core/store/history.js';
 import type { Effect, Item } from '../layer.js';
 import type { Counters, HistoryReader } from './reader.js';
 

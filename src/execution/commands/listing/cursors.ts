@@ -11,7 +11,7 @@
  * is unknown, so it tells nothing about keys there.
  */
 
-import type { Random } from '../../env/env.js';
+import type { Random } from '../../../shared/env/env.js';
 
 export type CursorList = readonly (readonly [scope: string, cursor: string, key: string, holders: number])[];
 

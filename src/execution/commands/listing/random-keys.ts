@@ -2,7 +2,7 @@
  * Picks random keys by iterating, for when the key index cannot be sampled. Each iteration also draws keys for later
  * calls, in batches of growing size.
  */
-import type { Random } from '../../env/env.js';
+import type { Random } from '../../../shared/env/env.js';
 import { addCost } from '../../lua/deferred-cost.js';
 
 const batchGrowthFactor = 16;

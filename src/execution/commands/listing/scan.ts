@@ -1,9 +1,9 @@
 /** What KEYS and SCAN have in common, in a script and outside: arguments, and the keys that a user may list. */
 
-import { endOf } from '../../base/prefix.js';
-import { commandsNamed } from '../../protocol/command-rules.js';
-import { Access, categories } from '../../protocol/needs.js';
-import { mayRun, type Permissions, type Rule } from '../../protocol/permissions.js';
+import { endOf } from '../../../shared/base/prefix.js';
+import { commandsNamed } from '../../../shared/protocol/command-rules.js';
+import { Access, categories } from '../../../shared/protocol/needs.js';
+import { mayRun, type Permissions, type Rule } from '../../../shared/protocol/permissions.js';
 import { notInteger, syntaxError } from '../arguments.js';
 import type { Allowed } from '../keyspace.js';
 import { CodedFailure, Failure } from '../replies/reply.js';

@@ -2,9 +2,10 @@
  * DUMP and RESTORE. A payload is a client's input, so RESTORE charges steps for each byte before it unpacks or stores
  * it, stops at what one request may commit, and changes nothing unless the whole payload is valid.
  */
-import { latin1View } from '../../base/latin1.js';
+
+import { ValueType } from '../../../core/store/collections.js';
+import { latin1View } from '../../../shared/base/latin1.js';
 import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
-import { ValueType } from '../../store/collections.js';
 import { deadlineOf, type Family, syntaxError, timeUnits } from '../arguments.js';
 import { putString } from '../collections/large-strings.js';
 import { integer } from '../elements.js';

@@ -1,6 +1,6 @@
 /** Encodes potentially long RESP replies as byte chunks, so that no single string holds a whole reply. */
 
-import { bufferOfText } from '../../base/large-buffer.js';
+import { bufferOfText } from '../../../shared/base/large-buffer.js';
 import { read } from '../../lua/deferred-cost.js';
 import { Elements, encode, Fields, LongReply, NestedFields, Pairs, Push, type Reply } from './reply.js';
 

@@ -8,8 +8,8 @@
  * 4. a code in the text: its second word, as in `ERR too-large …`, or Redis' first word, as in `NOPERM …`.
  */
 
-import { messageNames, messages } from '../../protocol/commands.js';
-import { respText } from '../../protocol/resp.js';
+import { messageNames, messages } from '../../../shared/protocol/commands.js';
+import { respText } from '../../../shared/protocol/resp.js';
 import { codeOfForeignText, isRaisedInScript, unknownCodeOfForeignText } from './foreign-errors.js';
 import { CodedFailure, type Failure, FailureAfterEffects, ScriptFailure } from './reply.js';
 

@@ -2,8 +2,8 @@
  * Encodes a reply as one line of the line protocol (docs/internals/protocol.md, "Commands of Redis"). Text is Latin-1.
  */
 
-import { quote } from '../../base/quote.js';
-import { messages } from '../../protocol/commands.js';
+import { quote } from '../../../shared/base/quote.js';
+import { messages } from '../../../shared/protocol/commands.js';
 import { failureLine } from './line-error.js';
 import {
   CodedFailure,

@@ -4,7 +4,7 @@
  * a byte.
  */
 
-import { Failure, respValue } from '../../protocol/resp-client.js';
+import { Failure, respValue } from '../../../shared/protocol/resp-client.js';
 
 export { Failure };
 

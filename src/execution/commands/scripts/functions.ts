@@ -6,6 +6,7 @@
  * each time, because a library is accepted only if its top level uses no stateful global, such as `math`.
  */
 
+import { Quarters } from '../../../core/store/reserve.js';
 import { Budget, Overrun } from '../../lua/budget.js';
 import { compile } from '../../lua/compiler.js';
 import { paidBy } from '../../lua/deferred-cost.js';
@@ -13,7 +14,6 @@ import { addLibrary } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
 import { stringLibrary } from '../../lua/strings.js';
 import { LuaError, type LuaFunction, LuaTable, ScriptEnd } from '../../lua/values.js';
-import { Quarters } from '../../store/reserve.js';
 import { Failure, type Reply } from '../replies/reply.js';
 import { errorText, Interpreter, type ScriptHost, seal, setServerApi } from './interpreter.js';
 import { loadingLibrary } from './library.js';

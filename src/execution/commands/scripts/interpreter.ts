@@ -1,14 +1,14 @@
 /** The Lua environment of scripts and functions: what their code can access, and how results become replies. */
 
-import type { Random } from '../../env/env.js';
+import type { Quarters } from '../../../core/store/reserve.js';
+import type { Random } from '../../../shared/env/env.js';
+import type { Permissions } from '../../../shared/protocol/permissions.js';
 import { Budget } from '../../lua/budget.js';
 import { ScriptCache } from '../../lua/cache.js';
 import { paidBy } from '../../lua/deferred-cost.js';
 import { addLibraries, addLibrary } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
 import { isText, LuaError, type LuaFunction, LuaTable, toText, type Value } from '../../lua/values.js';
-import type { Permissions } from '../../protocol/permissions.js';
-import type { Quarters } from '../../store/reserve.js';
 import { Failure, type Reply, ScriptFailure } from '../replies/reply.js';
 import { type Caller, redisLibrary } from './library.js';
 import { toReply } from './values.js';

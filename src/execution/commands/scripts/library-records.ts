@@ -1,9 +1,9 @@
 /**
- * Stores all function libraries as replicated records (src/store/config.ts): one JSON text in Latin-1, cut into the
- * records `scriptg` to `scriptu`. A single config entry updates all changed records.
+ * Stores all function libraries as replicated records (src/core/store/config.ts): one JSON text in Latin-1, cut into
+ * the records `scriptg` to `scriptu`. A single config entry updates all changed records.
  */
 
-import { MAX_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../store/config.js';
+import { MAX_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../../core/store/config.js';
 
 export interface FunctionInfo {
   readonly name: string;

@@ -1,11 +1,11 @@
 /** The `redis` table that Lua scripts use to call the server. */
 
-import { sha1 } from '../../env/sha1.js';
+import { sha1 } from '../../../shared/env/sha1.js';
+import type { Permissions } from '../../../shared/protocol/permissions.js';
 import type { Functions } from '../../lua/arguments.js';
 import { addCost } from '../../lua/deferred-cost.js';
 import type { Machine } from '../../lua/machine.js';
 import { isText, LuaError, type LuaFunction, LuaTable, toNumber, toText, type Value } from '../../lua/values.js';
-import type { Permissions } from '../../protocol/permissions.js';
 import { denialOf } from '../commands.js';
 import { showDouble } from '../numbers/scores.js';
 import { Failure, type Reply } from '../replies/reply.js';

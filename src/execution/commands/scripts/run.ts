@@ -1,10 +1,10 @@
 /** Compiles and runs the scripts of EVAL. */
 
-import { sha1 } from '../../env/sha1.js';
+import { Quarters } from '../../../core/store/reserve.js';
+import { sha1 } from '../../../shared/env/sha1.js';
 import { type Budget, Overrun } from '../../lua/budget.js';
 import type { Machine } from '../../lua/machine.js';
 import { LuaError, type LuaFunction, LuaTable } from '../../lua/values.js';
-import { Quarters } from '../../store/reserve.js';
 import { Failure, type Reply } from '../replies/reply.js';
 import { parseShebang } from './head.js';
 import { Interpreter, type ScriptHost, syntaxFailure } from './interpreter.js';

@@ -2,7 +2,7 @@
  * Seeded random numbers for scripts. A rerun of a call, on any thread, must get the same numbers, because key names may
  * depend on them.
  */
-import type { Random } from '../../env/env.js';
+import type { Random } from '../../../shared/env/env.js';
 
 function mixBits(nextWord: number): number {
   const mixedOnce = Math.imul(nextWord ^ (nextWord >>> 16), 0x85ebca6b);

@@ -6,8 +6,9 @@
  *
  * Invariant: no entry has an id above the last id.
  */
+
+import { ValueType } from '../../../core/store/collections.js';
 import { addCost } from '../../lua/deferred-cost.js';
-import { ValueType } from '../../store/collections.js';
 import { integerOf, notInteger } from '../arguments.js';
 import { type Collection, open } from '../collections/collection.js';
 import type { Tree, TreeItem } from '../collections/tree.js';

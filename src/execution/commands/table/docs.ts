@@ -1,7 +1,7 @@
 /** The replies of `COMMAND DOCS` and of `HELP` subcommands. redis-cli builds its hints and `help` from the former. */
-import { redisRows } from '../../protocol/redis-commands.js';
-import type { RedisCommand } from '../../protocol/redis-row.js';
-import { type Argument, argumentsIn, argumentText } from '../../protocol/redis-usage.js';
+import { redisRows } from '../../../shared/protocol/redis-commands.js';
+import type { RedisCommand } from '../../../shared/protocol/redis-row.js';
+import { type Argument, argumentsIn, argumentText } from '../../../shared/protocol/redis-usage.js';
 import { Elements, Fields, type Reply, Status } from '../replies/reply.js';
 
 export const statusSet = (texts: readonly string[]): Reply => new Elements(texts.map((text) => new Status(text)));

@@ -1,8 +1,8 @@
-/** Looks up commands and subcommands in the table (src/protocol/redis-commands.ts), and checks their arity. */
+/** Looks up commands and subcommands in the table (src/shared/protocol/redis-commands.ts), and checks their arity. */
 
-import { redisCommands, redisRows } from '../../protocol/redis-commands.js';
-import { keysIn } from '../../protocol/redis-keys.js';
-import { fitsArity, type RedisCommand } from '../../protocol/redis-row.js';
+import { redisCommands, redisRows } from '../../../shared/protocol/redis-commands.js';
+import { keysIn } from '../../../shared/protocol/redis-keys.js';
+import { fitsArity, type RedisCommand } from '../../../shared/protocol/redis-row.js';
 import { CodedFailure, type Failure } from '../replies/reply.js';
 
 /** Commands by lower- and upper-case name, so that most lookups need no case conversion. */

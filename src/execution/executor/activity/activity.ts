@@ -7,9 +7,9 @@
  * not count.
  */
 
-import type { Denial } from '../../protocol/permissions.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { spikeMs } from '../../replica/metrics/meters.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { spikeMs } from '../../../core/replica/metrics/meters.js';
+import type { Denial } from '../../../shared/protocol/permissions.js';
 import type { Client } from '../client.js';
 import { type Call, type Cost, partsOf } from '../request.js';
 import { SlowLog } from './slow-log.js';

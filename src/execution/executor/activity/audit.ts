@@ -6,13 +6,13 @@
  * printable ASCII.
  */
 
+import type { ReplicaApi } from '../../../core/replica/api.js';
 import { parseDatabase } from '../../commands/arguments.js';
 import { describeFlush } from '../../commands/database.js';
 import type { Limits } from '../../commands/limits.js';
 import { checkFlushArgs } from '../../commands/listing/scan.js';
 import { Failure, Ready, type Reply, Status } from '../../commands/replies/reply.js';
 import { commandNamed } from '../../commands/table/lookup.js';
-import type { ReplicaApi } from '../../replica/api.js';
 import type { Args } from '../calls.js';
 import type { Client } from '../client.js';
 import { type Call, type Progress, partsOf, type Run, type Task } from '../request.js';

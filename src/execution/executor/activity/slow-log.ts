@@ -4,10 +4,10 @@
  * Invariant: no entry has a password. Only key commands are logged, also within an EXEC.
  */
 
+import { type ExcerptSize, excerptOf, excerptOfPacked } from '../../../core/store/excerpts.js';
 import { wordsOf } from '../../commands/etcd/requests.js';
 import { labelOf } from '../../commands/scripts/run.js';
 import { keysOf } from '../../commands/table/lookup.js';
-import { type ExcerptSize, excerptOf, excerptOfPacked } from '../../store/excerpts.js';
 import type { Client } from '../client.js';
 import type { Call } from '../request.js';
 import type { Part } from '../run-request.js';

@@ -1,8 +1,8 @@
 /** Tracks the timing of one long request. Its report contains no keys or arguments, so it is safe to log. */
 
+import type { Clock } from '../../../shared/env/env.js';
 import { labelOf } from '../../commands/scripts/run.js';
 import { commandNamed } from '../../commands/table/lookup.js';
-import type { Clock } from '../../env/env.js';
 import type { Client } from '../client.js';
 import { type Call, type Cost, declaredKeys, partsOf } from '../request.js';
 

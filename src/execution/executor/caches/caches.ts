@@ -12,11 +12,11 @@
  * Invariant: only the settings are replicated. Losing anything else here costs hit rate, and never data.
  */
 
-import { endOf } from '../../base/prefix.js';
-import type { Cache } from '../../replica/application.js';
-import { nextLimitIn, settingsIn } from '../../replica/settings.js';
-import { EffectCode, EffectFlag, EffectReader, isConfig, isRound, readRound } from '../../store/rounds.js';
-import type { KeyRange, KeyTest, Store } from '../../store/store.js';
+import type { Cache } from '../../../core/replica/application.js';
+import { nextLimitIn, settingsIn } from '../../../core/replica/settings.js';
+import { EffectCode, EffectFlag, EffectReader, isConfig, isRound, readRound } from '../../../core/store/rounds.js';
+import type { KeyRange, KeyTest, Store } from '../../../core/store/store.js';
+import { endOf } from '../../../shared/base/prefix.js';
 
 /** The number of keys sampled to measure all caches, which takes a few milliseconds. */
 const sampleKeyCount = 8_192;

@@ -3,8 +3,8 @@
  * commands of one entry must fit into the free or evictable space.
  */
 
-import { MIB } from '../../base/sizes.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { MIB } from '../../../shared/base/sizes.js';
 import type { Caches } from './caches.js';
 import { EvictableScan } from './evictable.js';
 

@@ -1,11 +1,11 @@
 /** Calculates how much memory eviction can free. Cache sizes are not indexed, so this scans keys as needed. */
 
+import { noPages, PAGE_KEY_BYTES, pageBytesOf, ValueType } from '../../../core/store/collections.js';
+import { residentSize } from '../../../core/store/resident.js';
+import { type KeyRange, type LiveRecord, logicalSize, type Store } from '../../../core/store/store.js';
+import { DATABASE_PREFIX_BYTES, hasDatabaseMark } from '../../../shared/protocol/databases.js';
+import { isLockKey, ownerKey } from '../../../shared/protocol/lock-keys.js';
 import { trashHeads } from '../../commands/collections/trash.js';
-import { DATABASE_PREFIX_BYTES, hasDatabaseMark } from '../../protocol/databases.js';
-import { isLockKey, ownerKey } from '../../protocol/lock-keys.js';
-import { noPages, PAGE_KEY_BYTES, pageBytesOf, ValueType } from '../../store/collections.js';
-import { residentSize } from '../../store/resident.js';
-import { type KeyRange, type LiveRecord, logicalSize, type Store } from '../../store/store.js';
 
 const keysPerPage = 64;
 /** Limits a round's scan to a few milliseconds. */

@@ -3,8 +3,8 @@
  * Each node scans one step per second, and assumes that eviction helps until a scan completes.
  */
 
-import { nearShare } from '../../protocol/shortage.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { nearShare } from '../../../shared/protocol/shortage.js';
 import type { Caches } from './caches.js';
 import { EvictableScan } from './evictable.js';
 

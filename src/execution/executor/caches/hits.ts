@@ -6,11 +6,11 @@
  *     hits HASHES [PREFIX HITS MISSES]…
  */
 
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Cache } from '../../../core/replica/application.js';
+import type { ArgsOf } from '../../../core/replica/peers/table.js';
+import type { OnLookup } from '../../../core/store/store.js';
 import type { Source } from '../../commands/keyspace.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import type { Cache } from '../../replica/application.js';
-import type { ArgsOf } from '../../replica/peers/table.js';
-import type { OnLookup } from '../../store/store.js';
 import type { Caches } from './caches.js';
 import { hashOfBytes, hashOfText, Usage } from './usage.js';
 

@@ -5,10 +5,10 @@
  * Invariant: the evictor enforces the new limit on writes before the entry that sets the limit is appended.
  */
 
-import { MIB } from '../../base/sizes.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { type Goal, limitGoal } from '../../replica/membership/changes.js';
-import { nextLimitIn } from '../../replica/settings.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { type Goal, limitGoal } from '../../../core/replica/membership/changes.js';
+import { nextLimitIn } from '../../../core/replica/settings.js';
+import { MIB } from '../../../shared/base/sizes.js';
 
 export class Lowering {
   readonly targetLimit: number;

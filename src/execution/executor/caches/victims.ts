@@ -5,10 +5,10 @@
  * Invariant: a victim is in a declared range, and is no key of a lock.
  */
 
-import { assert } from '../../base/assert.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { residentSize } from '../../store/resident.js';
-import { type LiveRecord, logicalSize, type SampledKey } from '../../store/store.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { residentSize } from '../../../core/store/resident.js';
+import { type LiveRecord, logicalSize, type SampledKey } from '../../../core/store/store.js';
+import { assert } from '../../../shared/base/assert.js';
 import type { Reservations } from '../long/reservations.js';
 import type { Caches } from './caches.js';
 import { evictableKeys, hasPages, isOwned, trashBytesOf } from './evictable.js';

@@ -10,21 +10,22 @@
  *
  * No value that a client sees depends on this file: commands delete the expired fields that they touch.
  */
-import { assert } from '../../base/assert.js';
+
+import type { Proposal } from '../../../core/raft/types.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { ValueType } from '../../../core/store/collections.js';
+import { EffectReader, readRound } from '../../../core/store/rounds.js';
+import { SKIPPED_KEYS } from '../../../core/store/store.js';
+import { assert } from '../../../shared/base/assert.js';
+import type { Timer } from '../../../shared/env/env.js';
+import { clientKey, databaseOf } from '../../../shared/protocol/databases.js';
 import { Contents, hasSideTree } from '../../commands/collections/collection.js';
 import type { PageSpace } from '../../commands/collections/pages.js';
 import { earliestDeadline } from '../../commands/fields/deadlines.js';
 import { expireEarliest, openHash } from '../../commands/fields/hash.js';
 import type { Changes, Keyspace } from '../../commands/keyspace.js';
 import type { Limits } from '../../commands/limits.js';
-import type { Timer } from '../../env/env.js';
 import { addCost, forgetCost, takeDeferredCost } from '../../lua/deferred-cost.js';
-import { clientKey, databaseOf } from '../../protocol/databases.js';
-import type { Proposal } from '../../raft/types.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { ValueType } from '../../store/collections.js';
-import { EffectReader, readRound } from '../../store/rounds.js';
-import { SKIPPED_KEYS } from '../../store/store.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { EncodedEffects } from '../long/commit.js';
 import type { Reservations } from '../long/reservations.js';

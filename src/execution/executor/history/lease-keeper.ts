@@ -1,12 +1,18 @@
 /**
- * The leader ends etcd's leases (src/commands/etcd/leases.ts) at the end of its rounds, each in one revision. A
- * thread deletes the keys of a lease that has too many for a round.
+ * The leader ends etcd's leases (src/execution/commands/etcd/leases.ts) at the end of its rounds, each in one revision.
+ * A thread deletes the keys of a lease that has too many for a round.
  *
  * Invariants:
  * - No lease ends within its TTL after the start of a term or the end of an outage, as in etcd. One record says so for
  *   all of them, and it is written before any lease is examined.
  * - A lease that falls due while the log stands still gets as much time again, in which its renewals can arrive.
  */
+
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { be64, HISTORY_KEY, refreshKey } from '../../../core/store/history.js';
+import { Quarters } from '../../../core/store/reserve.js';
+import type { Timer } from '../../../shared/env/env.js';
+import { LOCAL_USER } from '../../../shared/protocol/local-admin.js';
 import { bufferWrites } from '../../commands/etcd/evaluate.js';
 import {
   allEnded,
@@ -24,12 +30,7 @@ import { Past, Present } from '../../commands/etcd/view.js';
 import type { StoredRange } from '../../commands/history/reader.js';
 import type { Changes, Keyspace } from '../../commands/keyspace.js';
 import type { Reply } from '../../commands/replies/reply.js';
-import type { Timer } from '../../env/env.js';
 import { forgetCost, takeDeferredCost } from '../../lua/deferred-cost.js';
-import { LOCAL_USER } from '../../protocol/local-admin.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { be64, HISTORY_KEY, refreshKey } from '../../store/history.js';
-import { Quarters } from '../../store/reserve.js';
 import { type Client, newClient } from '../client.js';
 import type { Call } from '../request.js';
 import { Slice } from '../slice.js';

@@ -1,8 +1,8 @@
 /** Looks up a SCAN cursor on whichever node created it. */
 
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { ArgsOf } from '../../../core/replica/peers/table.js';
 import { Cursors } from '../../commands/listing/cursors.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import type { ArgsOf } from '../../replica/peers/table.js';
 
 /** Stores this node's SCAN cursors, and looks up unknown cursors on the other nodes. */
 export class ClusterCursors extends Cursors {

@@ -6,14 +6,14 @@
  * reply, be it through a cursor, the size of a page or a limit.
  */
 
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { typeName } from '../../../core/store/collections.js';
+import { clientKey, databaseOf, storedKey, storedRange } from '../../../shared/protocol/databases.js';
 import type { Allowed } from '../../commands/keyspace.js';
 import type { Limits } from '../../commands/limits.js';
 import { compileGlob } from '../../commands/listing/glob.js';
 import { type KeyRange, parseScanArgs, scopeName, scopeOf, visibleRanges } from '../../commands/listing/scan.js';
 import { Failure, type Reply, shortReplyBytes } from '../../commands/replies/reply.js';
-import { clientKey, databaseOf, storedKey, storedRange } from '../../protocol/databases.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { typeName } from '../../store/collections.js';
 import type { Reading } from '../reading.js';
 import type { ClusterCursors } from './cluster-cursors.js';
 import type { Matcher } from './matcher.js';

@@ -4,10 +4,10 @@
  * iteration of the event loop, and jobs that exceed it continue round-robin in later iterations.
  */
 
-import { Fifo } from '../../base/fifo.js';
+import { Fifo } from '../../../shared/base/fifo.js';
+import type { Timers } from '../../../shared/env/env.js';
 import { compileGlob, type Glob, type Meter } from '../../commands/listing/glob.js';
 import { Failure } from '../../commands/replies/reply.js';
-import type { Timers } from '../../env/env.js';
 
 /** The matching budget per event loop iteration, which takes a few milliseconds. */
 const workPerIteration = 2_000_000;

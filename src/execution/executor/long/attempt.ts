@@ -2,14 +2,14 @@
  * One optimistic execution of a request, on any thread. It changes nothing: its result says what to commit, and when.
  */
 
-import { assert } from '../../base/assert.js';
+import type { Thresholds } from '../../../core/config/options.js';
+import { assert } from '../../../shared/base/assert.js';
+import { storedKey } from '../../../shared/protocol/databases.js';
 import type { ExecutionContext, Message, Source } from '../../commands/keyspace.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import type { FunctionIndex } from '../../commands/scripts/library-records.js';
 import { seededRandom } from '../../commands/scripts/seeded.js';
-import type { Thresholds } from '../../config/options.js';
 import type { Budget } from '../../lua/budget.js';
-import { storedKey } from '../../protocol/databases.js';
 import type { Touched } from '../activity/trace.js';
 import type { Args } from '../calls.js';
 import { declaredKeys, type LongRequest, type OptimisticCommit } from '../request.js';

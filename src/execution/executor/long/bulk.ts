@@ -1,15 +1,15 @@
 /**
- * A *bulk* request has too many arguments or bytes for the node's own thread (src/store/packed-args.ts), which
+ * A *bulk* request has too many arguments or bytes for the node's own thread (src/core/store/packed-args.ts), which
  * therefore sees only the beginning of its program. It runs on a worker thread. Arguments and replies are transferred
  * as byte blocks, because an object for each would cost the main thread as much as running the request.
  */
 
+import { type ArgStream, PackedArgs } from '../../../core/store/packed-args.js';
 import { ChunkWriter } from '../../commands/replies/chunks.js';
 import { encode, LongReply, Ready, type Reply, shortReplyBytes, sizeOf } from '../../commands/replies/reply.js';
 import { Reader, Writer } from '../../commands/replies/wire.js';
 import type { Script } from '../../commands/scripts/run.js';
 import { commandNamed } from '../../commands/table/lookup.js';
-import { type ArgStream, PackedArgs } from '../../store/packed-args.js';
 import type { Part, Program } from '../run-request.js';
 
 export interface Bulk {

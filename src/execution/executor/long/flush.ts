@@ -5,16 +5,16 @@
  * Invariant: the leader starts watching the range before the walk, so the commit needs no read checks.
  */
 
+import { historyMark } from '../../../core/store/history.js';
+import { Quarters } from '../../../core/store/reserve.js';
+import type { Effect } from '../../../core/store/rounds.js';
+import { isNamed } from '../../../shared/protocol/command-sets/command-set.js';
+import { storedRange } from '../../../shared/protocol/databases.js';
 import { describeFlush } from '../../commands/database.js';
 import type { Source } from '../../commands/keyspace.js';
 import { checkFlushArgs } from '../../commands/listing/scan.js';
 import { ok } from '../../commands/replies/reply.js';
 import type { Budget } from '../../lua/budget.js';
-import { isNamed } from '../../protocol/command-sets/command-set.js';
-import { storedRange } from '../../protocol/databases.js';
-import { historyMark } from '../../store/history.js';
-import { Quarters } from '../../store/reserve.js';
-import type { Effect } from '../../store/rounds.js';
 import type { Args } from '../calls.js';
 import type { Attempt, AttemptResult, ReadScope } from './attempt.js';
 import { type Chain, writersOf } from './commit.js';

@@ -6,15 +6,15 @@
  * conflict.
  */
 
-import { latin1View } from '../../base/latin1.js';
+import { ID_BYTES } from '../../../core/store/collections.js';
+import { mayWrite } from '../../../core/store/entry-operations.js';
+import { EffectCode, EffectReader, isConfig, isRound, readRound } from '../../../core/store/rounds.js';
+import type { KeyTest } from '../../../core/store/store.js';
+import { latin1View } from '../../../shared/base/latin1.js';
+import { clientKey, hasDatabaseMark, MAX_STORED_KEY_BYTES } from '../../../shared/protocol/databases.js';
+import { isLockKey } from '../../../shared/protocol/lock-keys.js';
 import type { Changes } from '../../commands/keyspace.js';
 import { compileGlob, Glob } from '../../commands/listing/glob.js';
-import { clientKey, hasDatabaseMark, MAX_STORED_KEY_BYTES } from '../../protocol/databases.js';
-import { isLockKey } from '../../protocol/lock-keys.js';
-import { ID_BYTES } from '../../store/collections.js';
-import { mayWrite } from '../../store/entry-operations.js';
-import { EffectCode, EffectReader, isConfig, isRound, readRound } from '../../store/rounds.js';
-import type { KeyTest } from '../../store/store.js';
 
 /** The keys in [from, to) that match a glob pattern or `anyButLocks`. An empty `to` is unbounded. */
 export type Range = readonly [from: string, to: string, pattern: string];

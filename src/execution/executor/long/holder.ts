@@ -3,11 +3,11 @@
  * refusal, the reservation is lost, and the request has to take another.
  */
 
-import { assert } from '../../base/assert.js';
-import type { Timer } from '../../env/env.js';
-import type { NodeId } from '../../raft/types.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import type { ArgsOf, ReserveVerbs } from '../../replica/peers/table.js';
+import type { NodeId } from '../../../core/raft/types.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { ArgsOf, ReserveVerbs } from '../../../core/replica/peers/table.js';
+import { assert } from '../../../shared/base/assert.js';
+import type { Timer } from '../../../shared/env/env.js';
 import type { Trace } from '../activity/trace.js';
 import { refusedFor } from '../errors.js';
 import { pause } from '../pause.js';

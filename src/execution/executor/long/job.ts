@@ -15,13 +15,13 @@
  * took effect has its messages in the result.
  */
 
-import { assert } from '../../base/assert.js';
+import type { Thresholds } from '../../../core/config/options.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { assert } from '../../../shared/base/assert.js';
 import type { ExecutionContext } from '../../commands/keyspace.js';
 import type { Limits } from '../../commands/limits.js';
 import { mediumBytes } from '../../commands/replies/chunks.js';
 import { Failure, type Reply, sizeOf } from '../../commands/replies/reply.js';
-import type { Thresholds } from '../../config/options.js';
-import type { ReplicaApi } from '../../replica/api.js';
 import type { Trace } from '../activity/trace.js';
 import type { Forwarder } from '../forwarder.js';
 import type { InternalErrors } from '../internal-errors.js';

@@ -5,7 +5,7 @@
  *     entry   0  f64  hash (footprint.ts)   8  f64  revision   16  u32  key length   20  key
  */
 
-import { type Latin1Buffer, latin1View } from '../../base/latin1.js';
+import { type Latin1Buffer, latin1View } from '../../../shared/base/latin1.js';
 import { hashOfKey } from './footprint.js';
 
 const HEAD_BYTES = 20;

@@ -9,13 +9,13 @@
  * Otherwise requests would wait for each other, or for a slow reader that does not concern them.
  */
 
+import { fitsAnotherThread, threadCount } from '../../../core/replica/health/memory.js';
+import type { ThreadEnd } from '../../../shared/env/env.js';
 import type { Message } from '../../commands/keyspace.js';
 import { fromThreadReply } from '../../commands/replies/packed.js';
 import { Failure } from '../../commands/replies/reply.js';
 import type { Library } from '../../commands/scripts/library-records.js';
 import { overrun } from '../../commands/scripts/run.js';
-import type { ThreadEnd } from '../../env/env.js';
-import { fitsAnotherThread, threadCount } from '../../replica/health/memory.js';
 import type { Activity } from '../activity/activity.js';
 import { Trace } from '../activity/trace.js';
 import type { Client } from '../client.js';

@@ -9,8 +9,8 @@
  * Caveat: a script whose commit is in flight when it is ended may still take effect, and then gets its usual reply.
  */
 
+import type { ReplicaApi } from '../../../core/replica/api.js';
 import { labelOf, type Script } from '../../commands/scripts/run.js';
-import type { ReplicaApi } from '../../replica/api.js';
 import type { Client } from '../client.js';
 import { partsOf } from '../request.js';
 import type { Program } from '../run-request.js';

@@ -1,9 +1,9 @@
 /** Calls a worker thread (task.ts) on the store's current state, and keeps that state pinned during the call. */
 
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { WasmStore } from '../../../core/store/wasm-store.js';
 import { fromThreadReply, pack } from '../../commands/replies/packed.js';
 import type { Reply } from '../../commands/replies/reply.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import type { WasmStore } from '../../store/wasm-store.js';
 import { unpackMessages } from '../batch.js';
 import type { Client } from '../client.js';
 import type { InternalErrors } from '../internal-errors.js';

@@ -5,14 +5,14 @@
  * matching keys count.
  */
 
-import { HashSum, StateHasher } from '../../base/state-hash.js';
+import { pageKey } from '../../../core/store/collections.js';
+import type { OnSkip } from '../../../core/store/store.js';
+import { HashSum, StateHasher } from '../../../shared/base/state-hash.js';
+import { MAX_STORED_KEY_BYTES } from '../../../shared/protocol/databases.js';
 import type { Keyspace, Source, StoredItem } from '../../commands/keyspace.js';
 import type { Glob } from '../../commands/listing/glob.js';
 import { Failure } from '../../commands/replies/reply.js';
 import type { Budget } from '../../lua/budget.js';
-import { MAX_STORED_KEY_BYTES } from '../../protocol/databases.js';
-import { pageKey } from '../../store/collections.js';
-import type { OnSkip } from '../../store/store.js';
 import type { Check, ListedRange, OptimisticCommit } from '../request.js';
 import { allKeys, anyKey, type Footprint, mayMatch, mergedRanges, type Range } from './footprint.js';
 import { KeyLog } from './key-log.js';

@@ -20,12 +20,12 @@
  * the leader pauses the log time there until the commit.
  */
 
-import { assert } from '../../base/assert.js';
-import type { Timer } from '../../env/env.js';
-import type { Proposal } from '../../raft/types.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import type { ArgsOf, ReserveVerbs } from '../../replica/peers/table.js';
-import { indexOf, isWellFormed } from '../../store/rounds.js';
+import type { Proposal } from '../../../core/raft/types.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { ArgsOf, ReserveVerbs } from '../../../core/replica/peers/table.js';
+import { indexOf, isWellFormed } from '../../../core/store/rounds.js';
+import { assert } from '../../../shared/base/assert.js';
+import type { Timer } from '../../../shared/env/env.js';
 import { refusedFor } from '../errors.js';
 import type { ChainReference } from '../request.js';
 import { anyKey, KeySet, type Range } from './footprint.js';

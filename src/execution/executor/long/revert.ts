@@ -1,4 +1,9 @@
 /** Runs REVERT: reserves its range, and turns the keys that differ into the pieces of a chain, as flush.ts does. */
+
+import { changeOverhead } from '../../../core/store/history.js';
+import type { Effect } from '../../../core/store/rounds.js';
+import { logicalSize } from '../../../core/store/store.js';
+import type { Denial } from '../../../shared/protocol/permissions.js';
 import { denialOf } from '../../commands/commands.js';
 import { noEvents, withEvent } from '../../commands/events.js';
 import { Revert } from '../../commands/history/revert.js';
@@ -8,10 +13,6 @@ import { commitRemedy } from '../../commands/limits.js';
 import { Failure } from '../../commands/replies/reply.js';
 import type { Budget } from '../../lua/budget.js';
 import { paidBy } from '../../lua/deferred-cost.js';
-import type { Denial } from '../../protocol/permissions.js';
-import { changeOverhead } from '../../store/history.js';
-import type { Effect } from '../../store/rounds.js';
-import { logicalSize } from '../../store/store.js';
 import type { Args } from '../calls.js';
 import type { Attempt, AttemptResult } from './attempt.js';
 import { chainWithoutReads, rangeScope } from './flush.js';

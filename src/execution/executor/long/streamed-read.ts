@@ -1,7 +1,7 @@
 /**
  * A GET or MGET with a long reply needs no thread: the node writes it from the store's memory, and copies only what the
  * socket does not take at once. A reply of up to 8 MiB is written in one turn. A longer one is written from a pinned
- * revision as the socket drains. Each turn waits for memory, by the size of a turn (src/server/clients/output.ts).
+ * revision as the socket drains. Each turn waits for memory, by the size of a turn (src/node/server/clients/output.ts).
  *
  * Invariants: the values are those of one state behind the read barrier. Nothing else is written to the connection
  * meanwhile, so connections that receive pushes use a worker thread instead. Between two turns, a read keeps no value
@@ -9,18 +9,18 @@
  * store drops the pin, as under memory pressure, and the remaining values have changed.
  */
 
-import { assert } from '../../base/assert.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { isString, ValueType } from '../../../core/store/collections.js';
+import type { Pin } from '../../../core/store/pinned.js';
+import type { WasmStore } from '../../../core/store/wasm-store.js';
+import { assert } from '../../../shared/base/assert.js';
+import { streamedReads } from '../../../shared/protocol/command-sets/execution.js';
+import { storedKey } from '../../../shared/protocol/databases.js';
 import { lengthOf, partKey } from '../../commands/collections/large-strings.js';
 import { type ExecutionContext, type Item, Keyspace, type StoredItem } from '../../commands/keyspace.js';
 import { limitReply, replyFits, replyTooLong } from '../../commands/replies/limit.js';
 import { encode, Failure, shortReplyBytes } from '../../commands/replies/reply.js';
 import { ScriptEnd } from '../../lua/values.js';
-import { streamedReads } from '../../protocol/command-sets/execution.js';
-import { storedKey } from '../../protocol/databases.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { isString, ValueType } from '../../store/collections.js';
-import type { Pin } from '../../store/pinned.js';
-import type { WasmStore } from '../../store/wasm-store.js';
 import type { Activity } from '../activity/activity.js';
 import type { Hits } from '../caches/hits.js';
 import type { Client } from '../client.js';

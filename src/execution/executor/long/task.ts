@@ -3,6 +3,9 @@
  * nothing, so the thread can be ended at any moment. The reads of a chain stay on the thread for its next call.
  */
 
+import { PinnedReader, type PinnedState } from '../../../core/store/pinned.js';
+import type { ThreadContext, ThreadTask } from '../../../shared/env/env.js';
+import { reverts } from '../../../shared/protocol/command-sets/execution.js';
 import type { Source } from '../../commands/keyspace.js';
 import { stringBytesOf } from '../../commands/limits.js';
 import { type CursorList, Cursors } from '../../commands/listing/cursors.js';
@@ -21,11 +24,8 @@ import {
 } from '../../commands/replies/reply.js';
 import { libraryOf } from '../../commands/scripts/functions.js';
 import { compileError } from '../../commands/scripts/run.js';
-import type { ThreadContext, ThreadTask } from '../../env/env.js';
 import { Budget, Overrun } from '../../lua/budget.js';
 import { paidBy } from '../../lua/deferred-cost.js';
-import { reverts } from '../../protocol/command-sets/execution.js';
-import { PinnedReader, type PinnedState } from '../../store/pinned.js';
 import { packMessages } from '../batch.js';
 import { isExec } from '../request.js';
 import { permissionsRevoked } from '../run-request.js';

@@ -4,10 +4,10 @@
  * Invariant: all times to live in them begin at one log time, that of the first round that finds the commit valid.
  */
 
-import { HEADER_BYTES } from '../../base/format.js';
-import type { Proposal } from '../../raft/types.js';
-import { readRound } from '../../store/rounds.js';
-import type { Store } from '../../store/store.js';
+import type { Proposal } from '../../../core/raft/types.js';
+import { readRound } from '../../../core/store/rounds.js';
+import type { Store } from '../../../core/store/store.js';
+import { HEADER_BYTES } from '../../../shared/base/format.js';
 import { delayTtls, type Piece } from './commit.js';
 
 /** A round sets the deadlines and checksums of at most this many pieces, which takes tens of milliseconds. */

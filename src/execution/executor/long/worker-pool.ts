@@ -1,7 +1,7 @@
 /** The threads for long scripts, and the queue in front of them. */
 
+import type { Env, Thread, ThreadEnd, Timer } from '../../../shared/env/env.js';
 import type { Failure } from '../../commands/replies/reply.js';
-import type { Env, Thread, ThreadEnd, Timer } from '../../env/env.js';
 import { threadsStopped } from '../errors.js';
 import { Admission } from './admission.js';
 import { endedFailure } from './run-failure.js';

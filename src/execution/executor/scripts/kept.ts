@@ -1,7 +1,7 @@
 /**
- * The scripts that every node knows, also after a restart: replicated records (src/store/config.ts), in a ring. A new
- * script goes into the newest record. When that record is full, the oldest record is overwritten. So the ring holds the
- * latest 900 KiB or so of scripts, and adding one takes an entry of at most 64 KiB.
+ * The scripts that every node knows, also after a restart: replicated records (src/core/store/config.ts), in a ring. A
+ * new script goes into the newest record. When that record is full, the oldest record is overwritten. So the ring holds
+ * the latest 900 KiB or so of scripts, and adding one takes an entry of at most 64 KiB.
  *
  * A record is JSON, in which scripts are bytes, a character each:
  *
@@ -11,8 +11,8 @@
  * the first record after the last SCRIPT FLUSH. Earlier records are ignored.
  */
 
-import { sha1 } from '../../env/sha1.js';
-import { MAX_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../store/config.js';
+import { MAX_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../../core/store/config.js';
+import { sha1 } from '../../../shared/env/sha1.js';
 
 const ringSize = 16;
 

@@ -6,6 +6,9 @@
  * checks that list first. A function's name is resolved only where it runs: in a round, or behind the read barrier.
  */
 
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Goal } from '../../../core/replica/membership/changes.js';
+import { isConfig, indexOf as logIndexOf } from '../../../core/store/rounds.js';
 import { Failure } from '../../commands/replies/reply.js';
 import {
   changedRecords,
@@ -17,9 +20,6 @@ import {
   MAX_LIBRARY_BYTES,
   noLibraries,
 } from '../../commands/scripts/library-records.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import type { Goal } from '../../replica/membership/changes.js';
-import { isConfig, indexOf as logIndexOf } from '../../store/rounds.js';
 import { refusedFor, Undecided } from '../errors.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { Reservations } from '../long/reservations.js';

@@ -6,10 +6,10 @@
  * also caches the scripts that it received through EVAL. A batch carries the source of such a script.
  */
 
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { sha1 } from '../../../shared/env/sha1.js';
 import { Failure } from '../../commands/replies/reply.js';
 import { compileError, overrun } from '../../commands/scripts/run.js';
-import { sha1 } from '../../env/sha1.js';
-import type { ReplicaApi } from '../../replica/api.js';
 import type { InternalErrors } from '../internal-errors.js';
 import { shortBudget } from '../run-request.js';
 import type { Server } from '../server.js';

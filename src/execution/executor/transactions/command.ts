@@ -6,7 +6,11 @@
  * reply, so different fields do not conflict, nor do appends. All other commands check the revisions of their keys.
  */
 
-import { ReplayOp } from '../../base/format.js';
+import { isString, ValueType } from '../../../core/store/collections.js';
+import { entryOverheadBytes, type WasmTransaction } from '../../../core/store/wasm-transaction.js';
+import { ReplayOp } from '../../../shared/base/format.js';
+import { isNamed } from '../../../shared/protocol/command-sets/command-set.js';
+import { independentOfNewIds, storingReads } from '../../../shared/protocol/command-sets/execution.js';
 import {
   type Allowed,
   type Answers,
@@ -20,10 +24,6 @@ import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { seededRandom } from '../../commands/scripts/seeded.js';
 import { generatesId } from '../../commands/streams/entries.js';
 import { commandNamed, keysOf, subcommandNamed } from '../../commands/table/lookup.js';
-import { isNamed } from '../../protocol/command-sets/command-set.js';
-import { independentOfNewIds, storingReads } from '../../protocol/command-sets/execution.js';
-import { isString, ValueType } from '../../store/collections.js';
-import { entryOverheadBytes, type WasmTransaction } from '../../store/wasm-transaction.js';
 import type { Args } from '../calls.js';
 import type { Client } from '../client.js';
 import type { Cost } from '../request.js';

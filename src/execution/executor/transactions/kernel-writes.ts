@@ -5,11 +5,11 @@
  * one `set` or `del` for its net change, and a change of only its TTL emits nothing.
  */
 
-import { Op, OpFlag } from '../../base/format.js';
+import { ValueType } from '../../../core/store/collections.js';
+import { Op, OpFlag } from '../../../shared/base/format.js';
+import { clientKey, databaseOf } from '../../../shared/protocol/databases.js';
 import type { Item, Keyspace } from '../../commands/keyspace.js';
 import type { Reply } from '../../commands/replies/reply.js';
-import { clientKey, databaseOf } from '../../protocol/databases.js';
-import { ValueType } from '../../store/collections.js';
 import type { DecodedOperation } from './operations.js';
 
 /** Selects a stored key's database, and calls `work` with the key as clients see it. */

@@ -7,12 +7,12 @@
  * - `XADD *` generates another id than the one that a later command saw.
  */
 
-import { ReplayOp } from '../../base/format.js';
+import { ValueType } from '../../../core/store/collections.js';
+import { uncommittedRevision, type WasmTransaction } from '../../../core/store/wasm-transaction.js';
+import { ReplayOp } from '../../../shared/base/format.js';
 import { Contents, hasSideTree } from '../../commands/collections/collection.js';
 import { deadlineOfField, expiredCount } from '../../commands/fields/deadlines.js';
 import type { Keyspace, LookupObserver, Source, StoredItem } from '../../commands/keyspace.js';
-import { ValueType } from '../../store/collections.js';
-import { uncommittedRevision, type WasmTransaction } from '../../store/wasm-transaction.js';
 import { encodeFields, type Operation } from './operations.js';
 
 const hasFieldTtls = ({ type, value }: StoredItem): boolean => type === ValueType.hash && hasSideTree(value);

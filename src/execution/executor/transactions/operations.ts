@@ -23,10 +23,10 @@
  * Caveat: a leader skips the kinds that it does not know. So no new kind may carry a write.
  */
 
-import { HEAD_BYTES, OpFlag, pad4, TTL_BYTES } from '../../base/format.js';
+import { HEAD_BYTES, OpFlag, pad4, TTL_BYTES } from '../../../shared/base/format.js';
+import { appends } from '../../../shared/protocol/command-sets/execution.js';
 import { Failure, type Reply, Status } from '../../commands/replies/reply.js';
 import { Reader, Writer } from '../../commands/replies/wire.js';
-import { appends } from '../../protocol/command-sets/execution.js';
 
 export interface Operation {
   readonly code: number;

@@ -6,8 +6,16 @@
  * at the commit.
  */
 
-import { Op, pad4, ReplayOp } from '../../base/format.js';
-import { HashSum, StateHasher } from '../../base/state-hash.js';
+import { isString, ValueType } from '../../../core/store/collections.js';
+import { defaultLimits } from '../../../core/store/store.js';
+import { Texts } from '../../../core/store/texts.js';
+import { Op, pad4, ReplayOp } from '../../../shared/base/format.js';
+import { HashSum, StateHasher } from '../../../shared/base/state-hash.js';
+import { isNamed } from '../../../shared/protocol/command-sets/command-set.js';
+import { fieldDateWrites, kernelFinalWrites } from '../../../shared/protocol/command-sets/execution.js';
+import { MAX_STORED_KEY_BYTES } from '../../../shared/protocol/databases.js';
+import { finalWritesIn, maxFinalWrites, secondGuardIn } from '../../../shared/protocol/final-writes.js';
+import { Refusal } from '../../../shared/protocol/permissions.js';
 import { denialOf } from '../../commands/commands.js';
 import { isDetachedOwner } from '../../commands/coordination/leases.js';
 import { expiredCount, isExpired } from '../../commands/fields/deadlines.js';
@@ -17,14 +25,6 @@ import { lineReply } from '../../commands/replies/line-reply.js';
 import { Failure, ok, ReadyLine, type Reply } from '../../commands/replies/reply.js';
 import { seededRandom } from '../../commands/scripts/seeded.js';
 import { commandNamed, fitsArity, integerIn, keysOf, wrongArgCount } from '../../commands/table/lookup.js';
-import { isNamed } from '../../protocol/command-sets/command-set.js';
-import { fieldDateWrites, kernelFinalWrites } from '../../protocol/command-sets/execution.js';
-import { MAX_STORED_KEY_BYTES } from '../../protocol/databases.js';
-import { finalWritesIn, maxFinalWrites, secondGuardIn } from '../../protocol/final-writes.js';
-import { Refusal } from '../../protocol/permissions.js';
-import { isString, ValueType } from '../../store/collections.js';
-import { defaultLimits } from '../../store/store.js';
-import { Texts } from '../../store/texts.js';
 import { inDatabaseOfKey, KernelWrites } from './kernel-writes.js';
 import { decodeCommand, decodeFields, type Operation, operationsIn, visibleReply } from './operations.js';
 
@@ -32,7 +32,7 @@ import { decodeCommand, decodeFields, type Operation, operationsIn, visibleReply
 export interface Replay {
   readonly parts: readonly [];
   readonly operations: string;
-  /** The arguments after WITH (src/protocol/final-writes.ts). */
+  /** The arguments after WITH (src/shared/protocol/final-writes.ts). */
   readonly finalArgs?: readonly string[];
 }
 

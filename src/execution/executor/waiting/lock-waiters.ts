@@ -9,17 +9,18 @@
  * Invariant: a watch looks again after each new caller, and after the end of each holder. A round that deletes a
  * holder reports that at once. `check` finds the other ends, such as an expiry, in the ring of changes.
  */
+
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { ValueType } from '../../../core/store/collections.js';
+import { ChangeType, type RingReader } from '../../../core/store/ring-reader.js';
+import { clientKey, databaseOf } from '../../../shared/protocol/databases.js';
+import { lockNameOf } from '../../../shared/protocol/lock-keys.js';
 import { type Acquisition, parseAcquire } from '../../commands/coordination/arguments.js';
 import { placeReply } from '../../commands/coordination/locks.js';
 import { LockQueue } from '../../commands/coordination/queue.js';
 import { type ExecutionContext, Keyspace } from '../../commands/keyspace.js';
 import { nameOf } from '../../commands/long-names.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
-import { clientKey, databaseOf } from '../../protocol/databases.js';
-import { lockNameOf } from '../../protocol/lock-keys.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { ValueType } from '../../store/collections.js';
-import { ChangeType, type RingReader } from '../../store/ring-reader.js';
 import type { Client } from '../client.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { Reading } from '../reading.js';

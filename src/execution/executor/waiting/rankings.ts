@@ -6,15 +6,16 @@
  * time, and then the keys that the round has written. Those are read again for the next caller, because the round may
  * never commit. So it has every place that the caller sees, and at most some that have just expired.
  */
+
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { ChangeType, type RingReader } from '../../../core/store/ring-reader.js';
+import { DATABASE_PREFIX_BYTES, hasDatabaseMark } from '../../../shared/protocol/databases.js';
+import { isLockKey, lockNameOf } from '../../../shared/protocol/lock-keys.js';
 import type { Rankings } from '../../commands/coordination/memory.js';
 import { LockQueue, maxKeysRead } from '../../commands/coordination/queue.js';
 import type { Ranking } from '../../commands/coordination/ranking.js';
 import { type ExecutionContext, Keyspace } from '../../commands/keyspace.js';
 import { paidBy, takeDeferredCost } from '../../lua/deferred-cost.js';
-import { DATABASE_PREFIX_BYTES, hasDatabaseMark } from '../../protocol/databases.js';
-import { isLockKey, lockNameOf } from '../../protocol/lock-keys.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { ChangeType, type RingReader } from '../../store/ring-reader.js';
 
 interface Dependencies {
   readonly replica: ReplicaApi;

@@ -5,12 +5,12 @@
  * A *wide* wait has too many sources for an object each. They stay in one string, which a `SourceTable` indexes.
  */
 
+import { ValueType } from '../../../core/store/collections.js';
+import { clientKey, storedKey } from '../../../shared/protocol/databases.js';
 import type { Blocked } from '../../commands/keyspace.js';
 import { Reader, Writer } from '../../commands/replies/wire.js';
 import { type Id, idOf, idText } from '../../commands/streams/ids.js';
 import { describeBlockedRead } from '../../commands/streams/reading.js';
-import { clientKey, storedKey } from '../../protocol/databases.js';
-import { ValueType } from '../../store/collections.js';
 
 type Args = readonly string[];
 

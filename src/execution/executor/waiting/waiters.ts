@@ -22,17 +22,17 @@
  * - No attempt begins for a client that has left.
  */
 
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { ValueType } from '../../../core/store/collections.js';
+import { EffectCode, EffectReader, isRound, readRound } from '../../../core/store/rounds.js';
+import type { Timer } from '../../../shared/env/env.js';
+import { clientKey, databaseOf, storedKey } from '../../../shared/protocol/databases.js';
 import { type Allowed, type ExecutionContext, Keyspace } from '../../commands/keyspace.js';
 import type { Limits } from '../../commands/limits.js';
 import { nameOf } from '../../commands/long-names.js';
 import { Failure, nullArray, type Reply } from '../../commands/replies/reply.js';
 import { isReadReady } from '../../commands/streams/reading.js';
 import { Stream } from '../../commands/streams/stream.js';
-import type { Timer } from '../../env/env.js';
-import { clientKey, databaseOf, storedKey } from '../../protocol/databases.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { ValueType } from '../../store/collections.js';
-import { EffectCode, EffectReader, isRound, readRound } from '../../store/rounds.js';
 import type { Client } from '../client.js';
 import { refusedFor } from '../errors.js';
 import type { InternalErrors } from '../internal-errors.js';

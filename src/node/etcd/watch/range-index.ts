@@ -1,7 +1,8 @@
 /** Finds the ranges that have a key, without looking at the others. Each is filed under its keys' prefix. */
-import { endOf } from '../../base/prefix.js';
-import { contains, isPoint } from '../../commands/etcd/requests.js';
-import type { StoredRange } from '../../commands/history/reader.js';
+
+import { contains, isPoint } from '../../../execution/commands/etcd/requests.js';
+import type { StoredRange } from '../../../execution/commands/history/reader.js';
+import { endOf } from '../../../shared/base/prefix.js';
 
 /** The members that have one range. */
 export interface Group<T> {

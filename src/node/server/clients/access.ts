@@ -1,7 +1,7 @@
 /** Keeps the permissions of a connection current, and limits the time for its login. */
 
-import { keepsSubscriptions } from '../../executor/client.js';
-import type { Store } from '../../store/store.js';
+import type { Store } from '../../../core/store/store.js';
+import { keepsSubscriptions } from '../../../execution/executor/client.js';
 import { identityOf } from '../users/gate.js';
 import { loginTimeoutMs } from '../users/logins.js';
 import type { Closing } from './closing.js';

@@ -6,7 +6,7 @@
  * the budget that replies and backlogs leave free. So one client takes at most half, and leaves space for the next
  * (dynamic thresholds, as in the shared buffers of switches). Replies never wait for that space.
  */
-import type { Socket } from '../../env/env.js';
+import type { Socket } from '../../../shared/env/env.js';
 import type { ClientMemory } from './memory/client-memory.js';
 import { Lease, type Pool } from './memory/pool.js';
 

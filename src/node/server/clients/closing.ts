@@ -1,5 +1,5 @@
-import type { Client } from '../../executor/client.js';
-import type { Store } from '../../store/store.js';
+import type { Store } from '../../../core/store/store.js';
+import type { Client } from '../../../execution/executor/client.js';
 import type { Connection } from './connection.js';
 import type { ConnectionHost } from './host.js';
 import type { Input } from './input.js';

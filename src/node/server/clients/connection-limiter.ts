@@ -3,7 +3,7 @@
  * were, why there is a limit, and how to raise it. The first message comes within about a second, and further ones at
  * most every ten minutes, however many clients there are.
  */
-import type { NodeOptions } from '../../config/options.js';
+import type { NodeOptions } from '../../../core/config/options.js';
 import { maxStallSeconds } from './backlog.js';
 
 const logIntervalMs = 600_000;

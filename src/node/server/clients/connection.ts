@@ -1,8 +1,8 @@
 /** The state of one client connection (connections.ts). */
 
-import type { Socket, Timer } from '../../env/env.js';
-import type { Client } from '../../executor/client.js';
-import type { Permissions } from '../../protocol/permissions.js';
+import type { Client } from '../../../execution/executor/client.js';
+import type { Socket, Timer } from '../../../shared/env/env.js';
+import type { Permissions } from '../../../shared/protocol/permissions.js';
 import type { Backlog } from './backlog.js';
 import type { LargeInputBuffer } from './gathered.js';
 import type { PacedSocket } from './paced-socket.js';

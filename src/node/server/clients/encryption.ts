@@ -1,6 +1,7 @@
 /** Checks clients against the node's TLS policy. Each function returns an error reply, or undefined if all is well. */
-import type { Env, Socket, Tls } from '../../env/env.js';
-import type { ReplicaApi } from '../../replica/api.js';
+
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Env, Socket, Tls } from '../../../shared/env/env.js';
 import type { Connection } from './connection.js';
 
 interface Dependencies {

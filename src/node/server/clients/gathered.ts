@@ -1,7 +1,7 @@
 /** Accumulates a large request or MULTI queue (large-requests.ts) as its bytes arrive. */
 
-import type { Failure } from '../../commands/replies/reply.js';
-import { ArgBlocks } from '../../store/packed-args.js';
+import { ArgBlocks } from '../../../core/store/packed-args.js';
+import type { Failure } from '../../../execution/commands/replies/reply.js';
 
 /**
  * The most chunks that are buffered before an argument's block is allocated, in case it arrives a few bytes at a time.

@@ -1,10 +1,10 @@
 /** What the parts that handle client connections need from the node. Each adds the other parts that it uses. */
 
-import type { NodeOptions } from '../../config/options.js';
-import type { Env, Socket } from '../../env/env.js';
-import type { Client, Submitted } from '../../executor/client.js';
-import type { Executor } from '../../executor/executor.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { NodeOptions } from '../../../core/config/options.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Client, Submitted } from '../../../execution/executor/client.js';
+import type { Executor } from '../../../execution/executor/executor.js';
+import type { Env, Socket } from '../../../shared/env/env.js';
 import type { DenialLog } from '../users/denial-log.js';
 import type { Journal } from '../users/journal.js';
 

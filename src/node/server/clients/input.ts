@@ -12,7 +12,7 @@
  * while it holds the slot.
  */
 
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
 import { Backlog, maxStallSeconds } from './backlog.js';
 import type { Connection } from './connection.js';
 import type { ConnectionLimiter } from './connection-limiter.js';

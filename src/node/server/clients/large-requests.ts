@@ -8,19 +8,19 @@
  * Invariant: refused input holds no memory, and its connection stays usable.
  */
 
-import { hasFunction } from '../../commands/commands.js';
-import { type Limits, requestBytesOf, requestTooLarge, valueTooLarge } from '../../commands/limits.js';
-import { CodedFailure, Failure, Status } from '../../commands/replies/reply.js';
-import { commandNamed, fitsArity, wrongArgCount } from '../../commands/table/lookup.js';
-import { firstArgs, isSubscriber, type Submitted } from '../../executor/client.js';
-import { failure } from '../../executor/errors.js';
-import { listings } from '../../executor/listing/listing.js';
-import type { Server } from '../../executor/server.js';
-import { argsOf, denialOfResp, Refusal } from '../../protocol/permissions.js';
-import { redisCommands } from '../../protocol/redis-commands.js';
-import { isExecutable, type RedisCommand } from '../../protocol/redis-row.js';
-import { ArgBlocks, maxArgs, PackedArgs } from '../../store/packed-args.js';
-import { defaultLimits, LargeInput } from '../../store/store.js';
+import { ArgBlocks, maxArgs, PackedArgs } from '../../../core/store/packed-args.js';
+import { defaultLimits, LargeInput } from '../../../core/store/store.js';
+import { hasFunction } from '../../../execution/commands/commands.js';
+import { type Limits, requestBytesOf, requestTooLarge, valueTooLarge } from '../../../execution/commands/limits.js';
+import { CodedFailure, Failure, Status } from '../../../execution/commands/replies/reply.js';
+import { commandNamed, fitsArity, wrongArgCount } from '../../../execution/commands/table/lookup.js';
+import { firstArgs, isSubscriber, type Submitted } from '../../../execution/executor/client.js';
+import { failure } from '../../../execution/executor/errors.js';
+import { listings } from '../../../execution/executor/listing/listing.js';
+import type { Server } from '../../../execution/executor/server.js';
+import { argsOf, denialOfResp, Refusal } from '../../../shared/protocol/permissions.js';
+import { redisCommands } from '../../../shared/protocol/redis-commands.js';
+import { isExecutable, type RedisCommand } from '../../../shared/protocol/redis-row.js';
 import type { Connection } from './connection.js';
 import { LargeInputBuffer } from './gathered.js';
 import type { Input } from './input.js';

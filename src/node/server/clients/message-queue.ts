@@ -6,7 +6,7 @@
  * Invariant: the owner calls `flush` before it writes anything else to a connection, so output keeps its order.
  */
 
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
 import type { Connection } from './connection.js';
 import { Lease, type Pool } from './memory/pool.js';
 

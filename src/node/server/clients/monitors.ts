@@ -6,10 +6,10 @@
  * left out and counted, and a monitor that does not read is closed like a subscriber.
  */
 
-import { commandNamed, subcommandNamed } from '../../commands/table/lookup.js';
-import type { Client } from '../../executor/client.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { excerptOf, monitoredSize } from '../../store/excerpts.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { excerptOf, monitoredSize } from '../../../core/store/excerpts.js';
+import { commandNamed, subcommandNamed } from '../../../execution/commands/table/lookup.js';
+import type { Client } from '../../../execution/executor/client.js';
 
 const escapes: Readonly<Record<string, string>> = {
   '\\': '\\\\',

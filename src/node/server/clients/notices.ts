@@ -1,11 +1,11 @@
 /**
  * Tells the connections that have asked when this node begins or ceases to be slow
- * (src/protocol/connections/notices.ts).
+ * (src/shared/protocol/connections/notices.ts).
  *
  * Invariants: a connection hears of each change once, and never within a reply. A delay that has doubled is a change,
  * because a client weighs it against the distance of the other nodes.
  */
-import { slowNotice } from '../../protocol/connections/notices.js';
+import { slowNotice } from '../../../shared/protocol/connections/notices.js';
 import type { Connections } from './connections.js';
 
 /** To be called every second. `slowMs` is 0 while the node is not slow. */

@@ -1,12 +1,12 @@
 /** A connection in the states `opening` and `securing`: its first bytes show the protocol. */
 
-import type { Socket } from '../../env/env.js';
-import type { Client } from '../../executor/client.js';
-import { newClient } from '../../executor/client.js';
-import { MULTIPLEX_LINE } from '../../protocol/connections/multiplex.js';
-import { PIPE_TRAILER, singleQuotedIn, sniff } from '../../protocol/connections/sniff.js';
-import { respOnlyKernel } from '../../protocol/resp.js';
-import type { Protocol, Store } from '../../store/store.js';
+import type { Protocol, Store } from '../../../core/store/store.js';
+import type { Client } from '../../../execution/executor/client.js';
+import { newClient } from '../../../execution/executor/client.js';
+import type { Socket } from '../../../shared/env/env.js';
+import { MULTIPLEX_LINE } from '../../../shared/protocol/connections/multiplex.js';
+import { PIPE_TRAILER, singleQuotedIn, sniff } from '../../../shared/protocol/connections/sniff.js';
+import { respOnlyKernel } from '../../../shared/protocol/resp.js';
 import { identityOf } from '../users/gate.js';
 import { hostOf } from '../users/journal.js';
 import type { Access } from './access.js';

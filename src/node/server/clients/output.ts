@@ -18,9 +18,9 @@
  * - `long_replies` is the only pool that one client's replies can fill.
  */
 
-import { budgetedBytes } from '../../commands/replies/chunks.js';
-import { type LongReply, shortReplyBytes, sizeOf } from '../../commands/replies/reply.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { budgetedBytes } from '../../../execution/commands/replies/chunks.js';
+import { type LongReply, shortReplyBytes, sizeOf } from '../../../execution/commands/replies/reply.js';
 import type { Connection } from './connection.js';
 import type { ConnectionLimiter } from './connection-limiter.js';
 import type { Input } from './input.js';

@@ -1,6 +1,6 @@
 /** A socket wrapper that sends long output in parts as the client reads. Later writes queue behind that output. */
 
-import type { Socket, SocketHandlers } from '../../env/env.js';
+import type { Socket, SocketHandlers } from '../../../shared/env/env.js';
 import type { Lease } from './memory/pool.js';
 
 const maxWriteBytes = 128 * 1024;

@@ -4,15 +4,15 @@
  * Invariant: replies leave in the order in which the store produces them, and none after the connection has ended.
  */
 
-import { assert } from '../../base/assert.js';
-import type { Client } from '../../executor/client.js';
-import { endOneShots, isSubscriber, keepsSubscriptions } from '../../executor/client.js';
-import { isNamed } from '../../protocol/command-sets/command-set.js';
-import { finalWritesIn } from '../../protocol/final-writes.js';
-import type { Denial } from '../../protocol/permissions.js';
-import { excerptOfPacked, monitoredSize } from '../../store/excerpts.js';
-import type { Packed } from '../../store/packed-args.js';
-import { LargeInput, type Sequenced, type Store, StoreEvent, type StoreSink } from '../../store/store.js';
+import { excerptOfPacked, monitoredSize } from '../../../core/store/excerpts.js';
+import type { Packed } from '../../../core/store/packed-args.js';
+import { LargeInput, type Sequenced, type Store, StoreEvent, type StoreSink } from '../../../core/store/store.js';
+import type { Client } from '../../../execution/executor/client.js';
+import { endOneShots, isSubscriber, keepsSubscriptions } from '../../../execution/executor/client.js';
+import { assert } from '../../../shared/base/assert.js';
+import { isNamed } from '../../../shared/protocol/command-sets/command-set.js';
+import { finalWritesIn } from '../../../shared/protocol/final-writes.js';
+import type { Denial } from '../../../shared/protocol/permissions.js';
 import { maxPreLoginBytes } from '../users/logins.js';
 import type { Access } from './access.js';
 import type { Closing } from './closing.js';

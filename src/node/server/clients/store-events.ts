@@ -1,6 +1,6 @@
 /** Buffers the store's events until its drain has finished, because handling an event may call back into the store. */
 
-import type { StoreEvent } from '../../store/store.js';
+import type { StoreEvent } from '../../../core/store/store.js';
 
 export class StoreEvents {
   readonly #handle: (kind: StoreEvent, slot: number, arg: number) => void;

@@ -1,12 +1,12 @@
 /** Routes a connection's run of requests (assembly/front/redis/runs.ts) to the executor or the node's own handlers. */
 
-import { encode } from '../../commands/replies/reply.js';
-import type { Submitted } from '../../executor/client.js';
-import { type Client, isSubscriber } from '../../executor/client.js';
-import { isMessage } from '../../executor/messages.js';
-import { redisRows } from '../../protocol/redis-commands.js';
-import { isExecutable } from '../../protocol/redis-row.js';
-import { type Packed, PackedArgs, takeInSlices } from '../../store/packed-args.js';
+import { type Packed, PackedArgs, takeInSlices } from '../../../core/store/packed-args.js';
+import { encode } from '../../../execution/commands/replies/reply.js';
+import type { Submitted } from '../../../execution/executor/client.js';
+import { type Client, isSubscriber } from '../../../execution/executor/client.js';
+import { isMessage } from '../../../execution/executor/messages.js';
+import { redisRows } from '../../../shared/protocol/redis-commands.js';
+import { isExecutable } from '../../../shared/protocol/redis-row.js';
 import type { ConnectionHost } from './host.js';
 import type { LargeRequestResult } from './large-requests.js';
 

@@ -17,9 +17,9 @@
  * Invariants: no single sender makes another one wait. A turn lasts beyond `maxTurnMs` only while the request grows.
  */
 
-import { commandNamed } from '../../commands/table/lookup.js';
-import type { Timer } from '../../env/env.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { commandNamed } from '../../../execution/commands/table/lookup.js';
+import type { Timer } from '../../../shared/env/env.js';
 import type { Connection } from './connection.js';
 import { Lease, type Pool, stallBytesPerMs } from './memory/pool.js';
 

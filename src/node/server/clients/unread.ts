@@ -1,8 +1,8 @@
 /** The output that one client has not read: its leases, and the client's progress. */
 
-import { mediumBytes } from '../../commands/replies/chunks.js';
-import type { Socket } from '../../env/env.js';
-import { type Client, typeOf } from '../../executor/client.js';
+import { mediumBytes } from '../../../execution/commands/replies/chunks.js';
+import { type Client, typeOf } from '../../../execution/executor/client.js';
+import type { Socket } from '../../../shared/env/env.js';
 import type { ClientMemory } from './memory/client-memory.js';
 import { type Holder, Lease } from './memory/pool.js';
 import type { PacedSocket } from './paced-socket.js';

@@ -1,7 +1,7 @@
 /** Wakes the node when a CHANGES wait times out. All waiting clients share this one timer. */
 
-import type { Timer } from '../../env/env.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Timer } from '../../../shared/env/env.js';
 
 export class WaitTimer {
   readonly #replica: ReplicaApi;

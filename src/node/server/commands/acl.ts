@@ -1,18 +1,18 @@
 /** Logins, and the commands about users: AUTH and ACL. */
 
-import { fromLatin1, toLatin1 } from '../../base/latin1.js';
-import { notInteger, syntaxError } from '../../commands/arguments.js';
-import { Failure, Fields, ok, type Reply, Status } from '../../commands/replies/reply.js';
-import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
-import type { Client } from '../../executor/client.js';
-import { categoryBits, commandsNamed, hasOwnRule, redisCategories } from '../../protocol/command-rules.js';
-import { categories, type Need } from '../../protocol/needs.js';
-import { needCategory } from '../../protocol/permissions.js';
-import { redisCommands } from '../../protocol/redis-commands.js';
-import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
-import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../../replica/users/record.js';
-import { applyRules, describeCommands, describeRules, describeUser } from '../../replica/users/rules.js';
-import { digestOf, isScryptHash, isToken, matchesPassword, secretOf } from '../../replica/users/secrets.js';
+import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../../../core/replica/users/record.js';
+import { applyRules, describeCommands, describeRules, describeUser } from '../../../core/replica/users/rules.js';
+import { digestOf, isScryptHash, isToken, matchesPassword, secretOf } from '../../../core/replica/users/secrets.js';
+import { notInteger, syntaxError } from '../../../execution/commands/arguments.js';
+import { Failure, Fields, ok, type Reply, Status } from '../../../execution/commands/replies/reply.js';
+import { integerIn, subcommandSyntaxError } from '../../../execution/commands/table/lookup.js';
+import type { Client } from '../../../execution/executor/client.js';
+import { fromLatin1, toLatin1 } from '../../../shared/base/latin1.js';
+import { categoryBits, commandsNamed, hasOwnRule, redisCategories } from '../../../shared/protocol/command-rules.js';
+import { categories, type Need } from '../../../shared/protocol/needs.js';
+import { needCategory } from '../../../shared/protocol/permissions.js';
+import { redisCommands } from '../../../shared/protocol/redis-commands.js';
+import { TELL_UNCONFIRMED } from '../../../shared/protocol/resp-client.js';
 import { changeUser, unconfirmedNote } from '../users/administer.js';
 import { hostOf } from '../users/journal.js';
 import type { CommandHost, Request, Subcommands } from './handler.js';

@@ -1,9 +1,9 @@
 /** SLOWLOG, LATENCY and MONITOR: what is slow, and what clients send. */
 
-import { toLatin1 } from '../../base/latin1.js';
-import { Failure, Fields, ok, type Reply } from '../../commands/replies/reply.js';
-import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
-import { failure } from '../../executor/errors.js';
+import { Failure, Fields, ok, type Reply } from '../../../execution/commands/replies/reply.js';
+import { integerIn, subcommandSyntaxError } from '../../../execution/commands/table/lookup.js';
+import { failure } from '../../../execution/executor/errors.js';
+import { toLatin1 } from '../../../shared/base/latin1.js';
 import { askOthers } from './clients.js';
 import type { CommandHost, Request, Subcommands } from './handler.js';
 

@@ -1,8 +1,8 @@
-/** The subcommands that enter the audit trail (src/executor/activity/audit.ts). */
+/** The subcommands that enter the audit trail (src/execution/executor/activity/audit.ts). */
 
-import { Failure, type Reply } from '../../commands/replies/reply.js';
-import { subcommandNamed } from '../../commands/table/lookup.js';
-import { outcomeOf } from '../../executor/activity/audit.js';
+import { Failure, type Reply } from '../../../execution/commands/replies/reply.js';
+import { subcommandNamed } from '../../../execution/commands/table/lookup.js';
+import { outcomeOf } from '../../../execution/executor/activity/audit.js';
 import type { Request } from './handler.js';
 
 /** Selects the arguments to log for a successful command. A failed command's arguments could contain a password. */

@@ -1,7 +1,8 @@
 /** The commands about clients: HELLO and CLIENT. */
 
-import { toLatin1 } from '../../base/latin1.js';
-import { notInteger, syntaxError } from '../../commands/arguments.js';
+import type { RequestOf } from '../../../core/replica/peers/table.js';
+import { OneShot } from '../../../core/store/store.js';
+import { notInteger, syntaxError } from '../../../execution/commands/arguments.js';
 import {
   CodedFailure,
   Failure,
@@ -10,12 +11,11 @@ import {
   ok,
   type Reply,
   VerbatimText,
-} from '../../commands/replies/reply.js';
-import { integerIn, redisVersion, subcommandSyntaxError } from '../../commands/table/lookup.js';
-import type { Timer } from '../../env/env.js';
-import { type Client, typeOf } from '../../executor/client.js';
-import type { RequestOf } from '../../replica/peers/table.js';
-import { OneShot } from '../../store/store.js';
+} from '../../../execution/commands/replies/reply.js';
+import { integerIn, redisVersion, subcommandSyntaxError } from '../../../execution/commands/table/lookup.js';
+import { type Client, typeOf } from '../../../execution/executor/client.js';
+import { toLatin1 } from '../../../shared/base/latin1.js';
+import type { Timer } from '../../../shared/env/env.js';
 import { redirectOf, trackingCommands } from '../notifications/tracking-commands.js';
 import { authenticate, textIn } from './acl.js';
 import type { CommandHost, Request, Subcommands } from './handler.js';

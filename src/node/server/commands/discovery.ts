@@ -11,10 +11,10 @@
  * A client whose node is frozen loses no connection, and some never ask twice. They listen to Sentinel's events.
  */
 
-import { Failure, Fields, ok, type Reply, VerbatimText } from '../../commands/replies/reply.js';
-import type { Timer } from '../../env/env.js';
-import type { Client } from '../../executor/client.js';
-import { isMasterName, NEW_REPLICA, SWITCH_MASTER } from '../../protocol/sentinel.js';
+import { Failure, Fields, ok, type Reply, VerbatimText } from '../../../execution/commands/replies/reply.js';
+import type { Client } from '../../../execution/executor/client.js';
+import type { Timer } from '../../../shared/env/env.js';
+import { isMasterName, NEW_REPLICA, SWITCH_MASTER } from '../../../shared/protocol/sentinel.js';
 import { members } from '../clients/status.js';
 import { reachesLeader } from '../isolation.js';
 import type { CommandHost, Handler, Request, Subcommands } from './handler.js';

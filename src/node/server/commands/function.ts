@@ -1,16 +1,16 @@
 /** The command FUNCTION. Its subcommands throw their errors. */
 
-import { compileGlob } from '../../commands/listing/glob.js';
-import { dumpLibraries, sourcesIn } from '../../commands/rdb/libraries.js';
-import { Elements, Failure, ok, type Reply, Status } from '../../commands/replies/reply.js';
-import { libraryOf } from '../../commands/scripts/functions.js';
-import { type Library, MAX_LIBRARY_BYTES } from '../../commands/scripts/library-records.js';
-import { overrun } from '../../commands/scripts/run.js';
-import { fields } from '../../commands/table/docs.js';
-import { subcommandSyntaxError } from '../../commands/table/lookup.js';
-import { pause } from '../../executor/pause.js';
-import { shortBudget } from '../../executor/run-request.js';
-import { type Edit, librariesTooLarge } from '../../executor/scripts/libraries.js';
+import { compileGlob } from '../../../execution/commands/listing/glob.js';
+import { dumpLibraries, sourcesIn } from '../../../execution/commands/rdb/libraries.js';
+import { Elements, Failure, ok, type Reply, Status } from '../../../execution/commands/replies/reply.js';
+import { libraryOf } from '../../../execution/commands/scripts/functions.js';
+import { type Library, MAX_LIBRARY_BYTES } from '../../../execution/commands/scripts/library-records.js';
+import { overrun } from '../../../execution/commands/scripts/run.js';
+import { fields } from '../../../execution/commands/table/docs.js';
+import { subcommandSyntaxError } from '../../../execution/commands/table/lookup.js';
+import { pause } from '../../../execution/executor/pause.js';
+import { shortBudget } from '../../../execution/executor/run-request.js';
+import { type Edit, librariesTooLarge } from '../../../execution/executor/scripts/libraries.js';
 import { entryIndexes } from './audit.js';
 import { answeringFailures, type CommandHost, type Request } from './handler.js';
 import { notBusy } from './script.js';

@@ -1,16 +1,16 @@
 /** A command that the server answers is a function from its arguments to a reply; subcommands are a table of those. */
 
-import { Failure, type Reply } from '../../commands/replies/reply.js';
-import { subcommandNamed, subcommandOf } from '../../commands/table/lookup.js';
-import type { NodeOptions } from '../../config/options.js';
-import type { Env } from '../../env/env.js';
-import type { Client } from '../../executor/client.js';
-import type { Executor } from '../../executor/executor.js';
-import type { ClusterRequest } from '../../protocol/cluster.js';
-import { commandDenial, mayRunSubcommand } from '../../protocol/permissions.js';
-import type { RedisCommand } from '../../protocol/redis-row.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import type { Application } from '../../replica/application.js';
+import type { NodeOptions } from '../../../core/config/options.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Application } from '../../../core/replica/application.js';
+import { Failure, type Reply } from '../../../execution/commands/replies/reply.js';
+import { subcommandNamed, subcommandOf } from '../../../execution/commands/table/lookup.js';
+import type { Client } from '../../../execution/executor/client.js';
+import type { Executor } from '../../../execution/executor/executor.js';
+import type { Env } from '../../../shared/env/env.js';
+import type { ClusterRequest } from '../../../shared/protocol/cluster.js';
+import { commandDenial, mayRunSubcommand } from '../../../shared/protocol/permissions.js';
+import type { RedisCommand } from '../../../shared/protocol/redis-row.js';
 import type { Connections } from '../clients/connections.js';
 import type { Databases } from '../databases.js';
 import type { Notifications } from '../notifications/notifications.js';

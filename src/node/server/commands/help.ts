@@ -1,14 +1,14 @@
 /** COMMAND, from the command table. */
 
-import { syntaxError } from '../../commands/arguments.js';
-import { compileGlob } from '../../commands/listing/glob.js';
-import { CodedFailure, Elements, Failure, type Reply } from '../../commands/replies/reply.js';
-import { docsOf, fields, statusSet } from '../../commands/table/docs.js';
-import { commandNamed, fitsArity } from '../../commands/table/lookup.js';
-import { redisCategoriesOf } from '../../protocol/command-rules.js';
-import { redisCommands, redisRows } from '../../protocol/redis-commands.js';
-import { type KeyPlace, type KeySpec, keysIn } from '../../protocol/redis-keys.js';
-import type { RedisCommand } from '../../protocol/redis-row.js';
+import { syntaxError } from '../../../execution/commands/arguments.js';
+import { compileGlob } from '../../../execution/commands/listing/glob.js';
+import { CodedFailure, Elements, Failure, type Reply } from '../../../execution/commands/replies/reply.js';
+import { docsOf, fields, statusSet } from '../../../execution/commands/table/docs.js';
+import { commandNamed, fitsArity } from '../../../execution/commands/table/lookup.js';
+import { redisCategoriesOf } from '../../../shared/protocol/command-rules.js';
+import { redisCommands, redisRows } from '../../../shared/protocol/redis-commands.js';
+import { type KeyPlace, type KeySpec, keysIn } from '../../../shared/protocol/redis-keys.js';
+import type { RedisCommand } from '../../../shared/protocol/redis-row.js';
 import { pubsubSubcommands } from '../pubsub/commands.js';
 import { aclCommands } from './acl.js';
 import { latencyCommands, slowLogCommands } from './activity.js';

@@ -1,13 +1,13 @@
 /** INFO, MEMORY STATS and CONFIG: what tools read about a node. A field with no meaning here is left out. */
 
-import { syntaxError } from '../../commands/arguments.js';
-import { requestBytesOf } from '../../commands/limits.js';
-import { compileGlob } from '../../commands/listing/glob.js';
-import { Failure, Fields, ok, type Reply, VerbatimText } from '../../commands/replies/reply.js';
-import { integerIn, redisVersion } from '../../commands/table/lookup.js';
-import { DATABASE_COUNT, storedKey } from '../../protocol/databases.js';
-import { eventClassesIn, shownClasses, unknownClassIn } from '../../protocol/event-classes.js';
-import { spikeMs } from '../../replica/metrics/meters.js';
+import { spikeMs } from '../../../core/replica/metrics/meters.js';
+import { syntaxError } from '../../../execution/commands/arguments.js';
+import { requestBytesOf } from '../../../execution/commands/limits.js';
+import { compileGlob } from '../../../execution/commands/listing/glob.js';
+import { Failure, Fields, ok, type Reply, VerbatimText } from '../../../execution/commands/replies/reply.js';
+import { integerIn, redisVersion } from '../../../execution/commands/table/lookup.js';
+import { DATABASE_COUNT, storedKey } from '../../../shared/protocol/databases.js';
+import { eventClassesIn, shownClasses, unknownClassIn } from '../../../shared/protocol/event-classes.js';
 import { roleOf } from './clients.js';
 import type { Request, Subcommands } from './handler.js';
 

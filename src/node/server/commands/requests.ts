@@ -7,15 +7,20 @@
  * Invariant: arguments and replies are bytes as Latin-1 text.
  */
 
-import { encodeFor } from '../../commands/replies/line-reply.js';
-import { Failure, MultipleReplies, ok, type Reply, Status } from '../../commands/replies/reply.js';
-import { helpOf } from '../../commands/table/docs.js';
-import { commandNamed, subcommandNamed, subcommandProblem, wrongArgCount } from '../../commands/table/lookup.js';
-import { acknowledgingReplicas, wait, waitForDisks } from '../../commands/wait.js';
-import type { Client } from '../../executor/client.js';
-import { isSubscriber } from '../../executor/client.js';
-import { inSlices, itemsPerSlice } from '../../executor/pause.js';
-import { anonymousIdentity } from '../../replica/users/users.js';
+import { anonymousIdentity } from '../../../core/replica/users/users.js';
+import { encodeFor } from '../../../execution/commands/replies/line-reply.js';
+import { Failure, MultipleReplies, ok, type Reply, Status } from '../../../execution/commands/replies/reply.js';
+import { helpOf } from '../../../execution/commands/table/docs.js';
+import {
+  commandNamed,
+  subcommandNamed,
+  subcommandProblem,
+  wrongArgCount,
+} from '../../../execution/commands/table/lookup.js';
+import { acknowledgingReplicas, wait, waitForDisks } from '../../../execution/commands/wait.js';
+import type { Client } from '../../../execution/executor/client.js';
+import { isSubscriber } from '../../../execution/executor/client.js';
+import { inSlices, itemsPerSlice } from '../../../execution/executor/pause.js';
 import { armCaching, noteQueued } from '../notifications/tracking-commands.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { auth, lineLogin } from './acl.js';

@@ -1,10 +1,10 @@
 /** The command SCRIPT. */
 
-import { Failure, ok, type Reply } from '../../commands/replies/reply.js';
-import { compileError, overrun } from '../../commands/scripts/run.js';
-import { sha1 } from '../../env/sha1.js';
-import { inSlices } from '../../executor/pause.js';
-import { shortBudget } from '../../executor/run-request.js';
+import { Failure, ok, type Reply } from '../../../execution/commands/replies/reply.js';
+import { compileError, overrun } from '../../../execution/commands/scripts/run.js';
+import { inSlices } from '../../../execution/executor/pause.js';
+import { shortBudget } from '../../../execution/executor/run-request.js';
+import { sha1 } from '../../../shared/env/sha1.js';
 import { answeringFailures, type Request } from './handler.js';
 
 export const notBusy = new Failure('NOTBUSY No scripts in execution right now.');

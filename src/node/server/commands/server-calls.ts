@@ -1,10 +1,10 @@
 /** Resolves a script's *server calls*, which read the node's state, subscribers or cursors. The script then reruns. */
 
-import type { Answers } from '../../commands/keyspace.js';
-import { Failure, type Reply, sizeOf } from '../../commands/replies/reply.js';
-import { newClient } from '../../executor/client.js';
-import { pause } from '../../executor/pause.js';
-import { anonymousIdentity } from '../../replica/users/users.js';
+import { anonymousIdentity } from '../../../core/replica/users/users.js';
+import type { Answers } from '../../../execution/commands/keyspace.js';
+import { Failure, type Reply, sizeOf } from '../../../execution/commands/replies/reply.js';
+import { newClient } from '../../../execution/executor/client.js';
+import { pause } from '../../../execution/executor/pause.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { clusterCommands } from './discovery.js';
 import { type CommandHost, type Handler, subcommand } from './handler.js';

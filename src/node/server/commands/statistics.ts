@@ -3,10 +3,10 @@
  * their values, and INFO shows the differences.
  */
 
-import type { Env } from '../../env/env.js';
-import type { Executor } from '../../executor/executor.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import type { Application } from '../../replica/application.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Application } from '../../../core/replica/application.js';
+import type { Executor } from '../../../execution/executor/executor.js';
+import type { Env } from '../../../shared/env/env.js';
 import type { Connections } from '../clients/connections.js';
 
 interface Dependencies {

@@ -1,8 +1,8 @@
 /** Deliveries of events, in order and in slices, so that a large commit holds up no heartbeat. */
 
-import { Fifo } from '../../base/fifo.js';
-import type { Count } from '../../executor/listing/matcher.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Count } from '../../../execution/executor/listing/matcher.js';
+import { Fifo } from '../../../shared/base/fifo.js';
 
 /** The work per slice (a few milliseconds), counted as one unit per message plus one per receiving subscriber. */
 const workPerSlice = 2_000;

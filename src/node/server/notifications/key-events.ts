@@ -1,23 +1,23 @@
 /**
  * Keyspace events. Each node makes them for its own subscribers as it applies, from two sources that it merges by
- * revision. A round names the events of its commands (src/executor/round-events.ts). The change ring has expiry and
- * eviction, and the writes of all other entries, which yield `set` and `del`.
+ * revision. A round names the events of its commands (src/execution/executor/round-events.ts). The change ring has
+ * expiry and eviction, and the writes of all other entries, which yield `set` and `del`.
  *
  * Invariant: the setting is the same for all entries between `begin` and `end`.
  */
 
-import { eventsIn, type KeyEvent, lostEvents } from '../../commands/events.js';
-import { compileGlob, Glob } from '../../commands/listing/glob.js';
-import type { Client } from '../../executor/client.js';
-import type { Executor } from '../../executor/executor.js';
-import type { Count } from '../../executor/listing/matcher.js';
-import { type RoundEvents, roundEventsOf } from '../../executor/round-events.js';
-import { clientKey, DATABASE_COUNT, databaseOf } from '../../protocol/databases.js';
-import { activeClassesIn, writeClassesIn } from '../../protocol/event-classes.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { settingsIn } from '../../replica/settings.js';
-import { ChangeType } from '../../store/ring-reader.js';
-import { indexOf, isRound, piecesAfter } from '../../store/rounds.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { settingsIn } from '../../../core/replica/settings.js';
+import { ChangeType } from '../../../core/store/ring-reader.js';
+import { indexOf, isRound, piecesAfter } from '../../../core/store/rounds.js';
+import { eventsIn, type KeyEvent, lostEvents } from '../../../execution/commands/events.js';
+import { compileGlob, Glob } from '../../../execution/commands/listing/glob.js';
+import type { Client } from '../../../execution/executor/client.js';
+import type { Executor } from '../../../execution/executor/executor.js';
+import type { Count } from '../../../execution/executor/listing/matcher.js';
+import { type RoundEvents, roundEventsOf } from '../../../execution/executor/round-events.js';
+import { clientKey, DATABASE_COUNT, databaseOf } from '../../../shared/protocol/databases.js';
+import { activeClassesIn, writeClassesIn } from '../../../shared/protocol/event-classes.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import { EventQueue } from './event-queue.js';
 

@@ -7,14 +7,14 @@
  * A subscriber hears only of what was committed after it subscribed, however far this node is behind.
  */
 
-import { mayRead } from '../../commands/listing/scan.js';
-import type { NodeOptions } from '../../config/options.js';
-import type { Client } from '../../executor/client.js';
-import type { Executor } from '../../executor/executor.js';
-import { clientKey, databaseOf } from '../../protocol/databases.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { ChangeType, type RingReader } from '../../store/ring-reader.js';
-import { isConfig } from '../../store/rounds.js';
+import type { NodeOptions } from '../../../core/config/options.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { ChangeType, type RingReader } from '../../../core/store/ring-reader.js';
+import { isConfig } from '../../../core/store/rounds.js';
+import { mayRead } from '../../../execution/commands/listing/scan.js';
+import type { Client } from '../../../execution/executor/client.js';
+import type { Executor } from '../../../execution/executor/executor.js';
+import { clientKey, databaseOf } from '../../../shared/protocol/databases.js';
 import type { Connections } from '../clients/connections.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import { KeyEvents, keyEventChannelPattern } from './key-events.js';

@@ -1,11 +1,11 @@
 /** The subcommands of CLIENT that set and show how a client tracks keys (tracking.ts). */
 
-import { notInteger, syntaxError } from '../../commands/arguments.js';
-import { isLong } from '../../commands/long-names.js';
-import { Elements, Failure, Fields, ok, type Reply } from '../../commands/replies/reply.js';
-import { integerIn } from '../../commands/table/lookup.js';
-import type { Client } from '../../executor/client.js';
-import { OneShot } from '../../store/store.js';
+import { OneShot } from '../../../core/store/store.js';
+import { notInteger, syntaxError } from '../../../execution/commands/arguments.js';
+import { isLong } from '../../../execution/commands/long-names.js';
+import { Elements, Failure, Fields, ok, type Reply } from '../../../execution/commands/replies/reply.js';
+import { integerIn } from '../../../execution/commands/table/lookup.js';
+import type { Client } from '../../../execution/executor/client.js';
 import type { Request, Subcommands } from '../commands/handler.js';
 import type { TrackingMode } from './tracking.js';
 

@@ -9,15 +9,15 @@
  * progress is invalidated at once, and again after the reply.
  */
 
-import type { Allowed } from '../../commands/keyspace.js';
-import { mayRead } from '../../commands/listing/scan.js';
-import { isLong } from '../../commands/long-names.js';
-import { encode, MultipleReplies, Push } from '../../commands/replies/reply.js';
-import { commandNamed, keysOf } from '../../commands/table/lookup.js';
-import { type Client, isSubscriber } from '../../executor/client.js';
-import type { Executor } from '../../executor/executor.js';
-import { type Call, partsOf, type Run } from '../../executor/request.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Allowed } from '../../../execution/commands/keyspace.js';
+import { mayRead } from '../../../execution/commands/listing/scan.js';
+import { isLong } from '../../../execution/commands/long-names.js';
+import { encode, MultipleReplies, Push } from '../../../execution/commands/replies/reply.js';
+import { commandNamed, keysOf } from '../../../execution/commands/table/lookup.js';
+import { type Client, isSubscriber } from '../../../execution/executor/client.js';
+import type { Executor } from '../../../execution/executor/executor.js';
+import { type Call, partsOf, type Run } from '../../../execution/executor/request.js';
 import type { Connections } from '../clients/connections.js';
 import { Broadcast, type ChangedKeys, maxPendingKeys } from './broadcast.js';
 import { OwnWrites } from './own-writes.js';

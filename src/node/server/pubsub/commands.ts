@@ -1,10 +1,10 @@
 /** The commands of publish and subscribe, over pubsub.ts. */
 
-import { compileGlob } from '../../commands/listing/glob.js';
-import { encode, Failure, MultipleReplies, Ready, type Reply } from '../../commands/replies/reply.js';
-import { subcommandSyntaxError } from '../../commands/table/lookup.js';
-import { inSlices, itemsPerSlice } from '../../executor/pause.js';
-import { reservedChannelError } from '../../protocol/sentinel.js';
+import { compileGlob } from '../../../execution/commands/listing/glob.js';
+import { encode, Failure, MultipleReplies, Ready, type Reply } from '../../../execution/commands/replies/reply.js';
+import { subcommandSyntaxError } from '../../../execution/commands/table/lookup.js';
+import { inSlices, itemsPerSlice } from '../../../execution/executor/pause.js';
+import { reservedChannelError } from '../../../shared/protocol/sentinel.js';
 import { type Handler, type Request, type Subcommands, subcommand } from '../commands/handler.js';
 import type { Kind } from './pubsub.js';
 

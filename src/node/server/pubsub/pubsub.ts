@@ -5,12 +5,14 @@
  * when it is answered. The messages of a publisher arrive in its order, also after a link was down (relay.ts). PUBLISH
  * is answered when all members that can be reached have the message, with the number of clients that got it.
  *
- * Invariant: only `announce` sends on Sentinel's channels (src/protocol/sentinel.ts).
+ * Invariant: only `announce` sends on Sentinel's channels (src/shared/protocol/sentinel.ts).
  */
 
-import type { Message } from '../../commands/keyspace.js';
-import { tooManyLong } from '../../commands/long-names.js';
-import { chunkBytes, encodeInChunks } from '../../commands/replies/chunks.js';
+import type { NodeOptions } from '../../../core/config/options.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Message } from '../../../execution/commands/keyspace.js';
+import { tooManyLong } from '../../../execution/commands/long-names.js';
+import { chunkBytes, encodeInChunks } from '../../../execution/commands/replies/chunks.js';
 import {
   encode,
   type Failure,
@@ -18,16 +20,14 @@ import {
   MultipleReplies,
   Push,
   type Reply,
-} from '../../commands/replies/reply.js';
-import type { NodeOptions } from '../../config/options.js';
-import type { Env } from '../../env/env.js';
-import type { Client } from '../../executor/client.js';
-import type { Executor } from '../../executor/executor.js';
-import { type Count, Patterns, refusalOfPatterns } from '../../executor/listing/matcher.js';
-import { inSlices } from '../../executor/pause.js';
-import { mayReceive } from '../../protocol/permissions.js';
-import { sentinelChannels } from '../../protocol/sentinel.js';
-import type { ReplicaApi } from '../../replica/api.js';
+} from '../../../execution/commands/replies/reply.js';
+import type { Client } from '../../../execution/executor/client.js';
+import type { Executor } from '../../../execution/executor/executor.js';
+import { type Count, Patterns, refusalOfPatterns } from '../../../execution/executor/listing/matcher.js';
+import { inSlices } from '../../../execution/executor/pause.js';
+import type { Env } from '../../../shared/env/env.js';
+import { mayReceive } from '../../../shared/protocol/permissions.js';
+import { sentinelChannels } from '../../../shared/protocol/sentinel.js';
 import type { Connections } from '../clients/connections.js';
 import { maxBacklogBytes, Relay } from './relay.js';
 import { Window } from './window.js';
@@ -53,7 +53,7 @@ export type Kind = keyof typeof kinds;
 
 /**
  * Maximum bytes of messages that are on their way to the other members. A link drops what does not fit in its queue
- * (src/transport/queue.ts), where the log needs space too.
+ * (src/core/transport/queue.ts), where the log needs space too.
  */
 const windowBytes = 4 * 1024 ** 2;
 /** The overhead that is counted for each message. */

@@ -20,15 +20,15 @@
  * `connect` notices that, by `linkChanges` in STATUS.
  */
 
-import { leaseClock } from '../../base/lease-clock.js';
-import type { Message } from '../../commands/keyspace.js';
-import { maxLimits } from '../../commands/limits.js';
-import type { Count } from '../../executor/listing/matcher.js';
-import type { NodeId } from '../../raft/types.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import type { Peers } from '../../replica/peers/peer-requests.js';
-import type { ArgsOf, RequestOf } from '../../replica/peers/table.js';
-import { MAX_PEER_REQUEST_BYTES } from '../../transport/types.js';
+import type { NodeId } from '../../../core/raft/types.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { Peers } from '../../../core/replica/peers/peer-requests.js';
+import type { ArgsOf, RequestOf } from '../../../core/replica/peers/table.js';
+import { MAX_PEER_REQUEST_BYTES } from '../../../core/transport/types.js';
+import type { Message } from '../../../execution/commands/keyspace.js';
+import { maxLimits } from '../../../execution/commands/limits.js';
+import type { Count } from '../../../execution/executor/listing/matcher.js';
+import { leaseClock } from '../../../shared/base/lease-clock.js';
 
 export const maxBacklogBytes = 16 * 1024 ** 2;
 /** The overhead that a backlog counts for each message. */

@@ -1,11 +1,11 @@
 /** Changes to users. Any node accepts a change, and forwards it to the leader over its peer link. */
 
-import { toLatin1 } from '../../base/latin1.js';
-import type { NodeOptions } from '../../config/options.js';
-import type { Env } from '../../env/env.js';
-import { type ClusterRequest, encodeRequest } from '../../protocol/cluster.js';
-import type { NodeId } from '../../raft/types.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { NodeOptions } from '../../../core/config/options.js';
+import type { NodeId } from '../../../core/raft/types.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { toLatin1 } from '../../../shared/base/latin1.js';
+import type { Env } from '../../../shared/env/env.js';
+import { type ClusterRequest, encodeRequest } from '../../../shared/protocol/cluster.js';
 
 interface Dependencies {
   readonly env: Env;

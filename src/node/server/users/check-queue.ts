@@ -6,7 +6,7 @@
  * its address has sent several wrong passwords and never a correct one. A correct password restores normal priority,
  * also for queued checks.
  */
-import type { Env, Timer } from '../../env/env.js';
+import type { Env, Timer } from '../../../shared/env/env.js';
 
 const maxConcurrentChecks = 2;
 /** After a check that was expected to fail, the next such check waits this multiple of its duration. */

@@ -4,14 +4,14 @@
  * Invariant: its memory is bounded whatever clients send, because entries are limited in number, and names in length.
  */
 
-import { toLatin1 } from '../../base/latin1.js';
-import { double, Fields, type Reply } from '../../commands/replies/reply.js';
-import type { Env } from '../../env/env.js';
-import type { DenialContext } from '../../executor/activity/activity.js';
-import type { Client } from '../../executor/client.js';
-import { LOCAL_USER } from '../../protocol/local-admin.js';
-import { type Denial, Refusal } from '../../protocol/permissions.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { double, Fields, type Reply } from '../../../execution/commands/replies/reply.js';
+import type { DenialContext } from '../../../execution/executor/activity/activity.js';
+import type { Client } from '../../../execution/executor/client.js';
+import { toLatin1 } from '../../../shared/base/latin1.js';
+import type { Env } from '../../../shared/env/env.js';
+import { LOCAL_USER } from '../../../shared/protocol/local-admin.js';
+import { type Denial, Refusal } from '../../../shared/protocol/permissions.js';
 import { hostOf, type Journal } from './journal.js';
 import type { LocalAdmin } from './local-admin.js';
 

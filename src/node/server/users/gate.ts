@@ -1,6 +1,6 @@
 /**
  * The user of a connection before a login, and the permission to send requests of the cluster exchange
- * (src/protocol/cluster.ts).
+ * (src/shared/protocol/cluster.ts).
  *
  * Other nodes may ask for the status, and to join: by their certificate, or unauthenticated if nodes need no
  * certificates. The leader decides whether a node without a certificate needs an invitation. All else needs the
@@ -8,22 +8,22 @@
  * because `default` has it.
  */
 
-import type { NodeOptions } from '../../config/options.js';
-import type { Encryption, Env, Socket } from '../../env/env.js';
-import type { Audit } from '../../executor/activity/audit.js';
-import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certificate-names.js';
+import type { NodeOptions } from '../../../core/config/options.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { anonymousIdentity, type Identity, type Users } from '../../../core/replica/users/users.js';
+import type { Audit } from '../../../execution/executor/activity/audit.js';
+import type { Encryption, Env, Socket } from '../../../shared/env/env.js';
+import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../../shared/protocol/certificate-names.js';
 import {
   ClusterFormatError,
   type ClusterRequest,
   type HistoryRequest,
   type Login,
   parseRequest,
-} from '../../protocol/cluster.js';
-import { BACKUP } from '../../protocol/command-rules.js';
-import { categories } from '../../protocol/needs.js';
-import { commandDenial, mayRun, maySeeCache, type Permissions } from '../../protocol/permissions.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { anonymousIdentity, type Identity, type Users } from '../../replica/users/users.js';
+} from '../../../shared/protocol/cluster.js';
+import { BACKUP } from '../../../shared/protocol/command-rules.js';
+import { categories } from '../../../shared/protocol/needs.js';
+import { commandDenial, mayRun, maySeeCache, type Permissions } from '../../../shared/protocol/permissions.js';
 import { askLeader } from './administer.js';
 import type { DenialLog } from './denial-log.js';
 import { hostOf } from './journal.js';

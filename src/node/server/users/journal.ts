@@ -6,9 +6,9 @@
  * times since the last one.
  */
 
-import type { LogLevel } from '../../config/options.js';
-import type { LogEvent } from '../../env/log-event.js';
-import type { ReplicaApi } from '../../replica/api.js';
+import type { LogLevel } from '../../../core/config/options.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import type { LogEvent } from '../../../shared/env/log-event.js';
 
 const repeatIntervalMs = 60_000;
 /** The most distinct log lines that are remembered in order to suppress repeats. The oldest is dropped first. */

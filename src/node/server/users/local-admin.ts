@@ -6,11 +6,11 @@
  * (`proofOf`), and the node takes each proof once, for a short time, and only from an address of this machine.
  */
 
-import type { NodeOptions } from '../../config/options.js';
-import { catchDiskError } from '../../env/disk-errors.js';
-import type { Env } from '../../env/env.js';
-import { writeAtomically } from '../../log/files.js';
-import { ADMIN_FILE, type AdminFile, adminProof } from '../../protocol/local-admin.js';
+import type { NodeOptions } from '../../../core/config/options.js';
+import { writeAtomically } from '../../../core/log/files.js';
+import { catchDiskError } from '../../../shared/env/disk-errors.js';
+import type { Env } from '../../../shared/env/env.js';
+import { ADMIN_FILE, type AdminFile, adminProof } from '../../../shared/protocol/local-admin.js';
 
 interface Dependencies {
   readonly env: Env;

@@ -15,10 +15,10 @@
  * wrong.
  */
 
-import type { Env, Timer } from '../../env/env.js';
-import { LOCAL_USER } from '../../protocol/local-admin.js';
-import type { ReplicaApi } from '../../replica/api.js';
-import { digestOf, isScryptHash, isToken, matchesPassword } from '../../replica/users/secrets.js';
+import type { ReplicaApi } from '../../../core/replica/api.js';
+import { digestOf, isScryptHash, isToken, matchesPassword } from '../../../core/replica/users/secrets.js';
+import type { Env, Timer } from '../../../shared/env/env.js';
+import { LOCAL_USER } from '../../../shared/protocol/local-admin.js';
 import { CheckQueue, setBounded } from './check-queue.js';
 import type { LocalAdmin } from './local-admin.js';
 

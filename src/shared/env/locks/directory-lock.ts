@@ -39,7 +39,7 @@
  *
  * - If sockets do not work either, only the lock of the first release is left, and `gap` says so.
  * - Between machines only flock works, and only if both machines have the program. There the start counter limits the
- *   damage: `VoteFiles` in src/log/vote.ts.
+ *   damage: `VoteFiles` in src/core/log/vote.ts.
  */
 import { spawn } from 'node:child_process';
 import {

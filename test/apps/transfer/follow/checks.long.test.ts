@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort, runProgram } from '../../support/cluster.js';
+import { freePort, runProgram } from '../../../support/cluster.js';
 import { Migration, refusal, start, withEvents } from './servers.js';
 
 const dryRun = ['--follow', '--dry-run'];

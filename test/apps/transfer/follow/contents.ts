@@ -1,6 +1,6 @@
 /** Compares two servers with plain commands, and without the code of `distributed compare`. */
 import { isDeepStrictEqual } from 'node:util';
-import type { RespValue } from '../../../src/protocol/resp-client.js';
+import type { RespValue } from '../../../../src/shared/protocol/resp-client.js';
 import type { Client } from './servers.js';
 
 interface Content {

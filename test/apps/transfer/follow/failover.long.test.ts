@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { hangMs, until } from '../../support/cluster.js';
+import { hangMs, until } from '../../../support/cluster.js';
 import { differences } from './contents.js';
 import { Client, Migration, startCluster, startRedis } from './servers.js';
 

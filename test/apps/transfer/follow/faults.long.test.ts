@@ -2,11 +2,11 @@ import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { families } from '../../redis/generators/families.js';
-import { dataCommand } from '../../redis/random-requests.js';
-import { Dice } from '../../store/dice.js';
-import { hangMs, until } from '../../support/cluster.js';
-import { root } from '../../support/sources.js';
+import { Dice } from '../../../core/store/dice.js';
+import { families } from '../../../redis/generators/families.js';
+import { dataCommand } from '../../../redis/random-requests.js';
+import { hangMs, until } from '../../../support/cluster.js';
+import { root } from '../../../support/sources.js';
 import { differences } from './contents.js';
 import { type Args, Client, Migration, start, startCluster, startRedis, withEvents } from './servers.js';
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { POSITION_KEY, SHIFT_MS } from '../../../src/transfer/position.js';
-import { certificateOf, filesOf, issuer } from '../../support/certificates.js';
-import { freePort, hangMs, runProgram, until } from '../../support/cluster.js';
+import { POSITION_KEY, SHIFT_MS } from '../../../../src/apps/transfer/position.js';
+import { certificateOf, filesOf, issuer } from '../../../support/certificates.js';
+import { freePort, hangMs, runProgram, until } from '../../../support/cluster.js';
 import { differences } from './contents.js';
 import { Migration, refusal, start, startRedis, withEvents } from './servers.js';
 

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort, hangMs, program, temporaryDirectory, until, watchOver } from '../../support/cluster.js';
-import { addGuideUser } from '../../support/guide-user.js';
-import { read } from '../../support/sources.js';
+import { freePort, hangMs, program, temporaryDirectory, until, watchOver } from '../../../support/cluster.js';
+import { addGuideUser } from '../../../support/guide-user.js';
+import { read } from '../../../support/sources.js';
 import { Client, startCluster, startRedis } from './servers.js';
 
 it("the migration guide's steps to follow Redis, compare, switch and roll back all work", async () => {

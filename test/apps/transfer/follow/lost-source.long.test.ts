@@ -1,7 +1,7 @@
 /** Redis is gone, or has restarted without its data, so the cluster has the only copy. */
 import { expect, it } from 'vitest';
-import { POSITION_KEY } from '../../../src/transfer/position.js';
-import { hangMs, type Program, runProgram, until } from '../../support/cluster.js';
+import { POSITION_KEY } from '../../../../src/apps/transfer/position.js';
+import { hangMs, type Program, runProgram, until } from '../../../support/cluster.js';
 import { type Args, type Client, killRedis, refusal, start, startRedis, startRedisAt, withEvents } from './servers.js';
 
 const modes = [

@@ -6,11 +6,11 @@
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, onTestFinished } from 'vitest';
-import { Failure, type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
-import { POSITION_KEY } from '../../../src/transfer/position.js';
-import { RespConnection } from '../../redis/play.js';
-import { spawnRedis } from '../../redis/redis-server.js';
-import { Cluster, freePort, hangMs, Program, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
+import { POSITION_KEY } from '../../../../src/apps/transfer/position.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../../../src/shared/protocol/resp-client.js';
+import { RespConnection } from '../../../redis/play.js';
+import { spawnRedis } from '../../../redis/redis-server.js';
+import { Cluster, freePort, hangMs, Program, runProgram, temporaryDirectory, until } from '../../../support/cluster.js';
 import { runOnTerminal } from '../terminal.js';
 
 export type Args = readonly (string | number)[];

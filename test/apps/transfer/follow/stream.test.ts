@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import { batchCommands, batchesIn } from '../../../src/transfer/follow/batches.js';
-import { Rewriter } from '../../../src/transfer/follow/rewrite.js';
-import { canResume, writesBetween } from '../../../src/transfer/follow/source-info.js';
-import { Spool } from '../../../src/transfer/follow/spool.js';
-import { SHIFT_MS, shiftedAfter } from '../../../src/transfer/position.js';
+import { batchCommands, batchesIn } from '../../../../src/apps/transfer/follow/batches.js';
+import { Rewriter } from '../../../../src/apps/transfer/follow/rewrite.js';
+import { canResume, writesBetween } from '../../../../src/apps/transfer/follow/source-info.js';
+import { Spool } from '../../../../src/apps/transfer/follow/spool.js';
+import { SHIFT_MS, shiftedAfter } from '../../../../src/apps/transfer/position.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
 
 const encoded = (...lines: string[]): string => lines.map((line) => respRequest(line.split(' '))).join('');
 

@@ -1,14 +1,14 @@
 /** The log feed: from any member, confirmed by a majority, without holding back writes or much of the log. */
 import { describe, expect, it, vi } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { readHeader } from '../../../src/log/record.js';
-import { type Mark, maxLagRatio, storedLine } from '../../../src/replica/backup/feed.js';
-import { readMetrics } from '../../../src/replica/metrics/table.js';
-import { applyStaged, stageEntry } from '../../../src/replica/restore/replay.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { FeedClient, type FeedClientOptions } from '../../../tools/sim/feed-client.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { readHeader } from '../../../../src/core/log/record.js';
+import { type Mark, maxLagRatio, storedLine } from '../../../../src/core/replica/backup/feed.js';
+import { readMetrics } from '../../../../src/core/replica/metrics/table.js';
+import { applyStaged, stageEntry } from '../../../../src/core/replica/restore/replay.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { FeedClient, type FeedClientOptions } from '../../../../tools/sim/feed-client.js';
 
 async function start(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
   const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm'], { segmentBytes: 65_536, ...options });

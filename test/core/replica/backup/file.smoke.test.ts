@@ -3,11 +3,11 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { NodeError } from '../../../src/config/options.js';
-import { realDisk } from '../../../src/env/real-disk.js';
-import { type Backup, encodeBackup, writeBackup } from '../../../src/replica/backup/file.js';
-import { decodeBackup } from '../../../src/replica/backup/transfer.js';
-import { versions } from '../../../src/store/store.js';
+import { NodeError } from '../../../../src/core/config/options.js';
+import { type Backup, encodeBackup, writeBackup } from '../../../../src/core/replica/backup/file.js';
+import { decodeBackup } from '../../../../src/core/replica/backup/transfer.js';
+import { versions } from '../../../../src/core/store/store.js';
+import { realDisk } from '../../../../src/shared/env/real-disk.js';
 
 /** Written by `backup save` in format 1. Never write it anew: later programs must read these bytes. */
 const golden = readFileSync(new URL('./format-1.backup', import.meta.url));

@@ -1,13 +1,13 @@
 /** A node sends its state for a backup: from any member, on a full disk, to slow readers, to administrators only. */
 import { describe, expect, it, vi } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { SimDisk } from '../../../src/env/sim-disk.js';
-import { corrupt } from '../../../src/log/files.js';
-import type { Login } from '../../../src/protocol/cluster.js';
-import { maxTransfers } from '../../../src/replica/backup/backups.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { BackupClient } from '../../../tools/sim/backup-client.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { corrupt } from '../../../../src/core/log/files.js';
+import { maxTransfers } from '../../../../src/core/replica/backup/backups.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import { SimDisk } from '../../../../src/shared/env/sim-disk.js';
+import type { Login } from '../../../../src/shared/protocol/cluster.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { BackupClient } from '../../../../tools/sim/backup-client.js';
 
 async function start(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
   const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm'], { segmentBytes: 65_536, ...options });

@@ -1,12 +1,12 @@
 /** Members whose memory holds less than that of the others, or less than the cluster's limit. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { defaultNodeOptions, type NodeOptions } from '../../../src/config/options.js';
-import { bootstrapLimit, heapBytes } from '../../../src/replica/health/memory.js';
-import type { NodeStatus } from '../../../src/server/clients/status.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { change, initialMembers, statusOf } from '../../support/sim-clusters.js';
+import { defaultNodeOptions, type NodeOptions } from '../../../../src/core/config/options.js';
+import { bootstrapLimit, heapBytes } from '../../../../src/core/replica/health/memory.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import type { NodeStatus } from '../../../../src/node/server/clients/status.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { change, initialMembers, statusOf } from '../../../support/sim-clusters.js';
 
 const MiB = 1024 ** 2;
 const GiB = 1024 ** 3;

@@ -3,11 +3,11 @@
  * cluster recovers by itself.
  */
 import { describe, expect, it } from 'vitest';
-import { SECTOR } from '../../../src/log/segments/sector.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { simulate } from '../../../src/sim/sim.js';
-import { change } from '../../support/sim-clusters.js';
-import { files } from '../../support/snapshots.js';
+import { SECTOR } from '../../../../src/core/log/segments/sector.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { simulate } from '../../../../src/testing/sim/sim.js';
+import { change } from '../../../support/sim-clusters.js';
+import { files } from '../../../support/snapshots.js';
 
 const value = 'v'.repeat(900);
 

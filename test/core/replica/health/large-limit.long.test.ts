@@ -1,11 +1,11 @@
 /** Memory limits above 3 GiB on simulated clusters, whose heaps claim to hold only 1 MiB of keys. */
 import { expect, it } from 'vitest';
-import { MIB } from '../../../src/base/sizes.js';
-import { arenaBytes, arenaLimit } from '../../../src/replica/health/memory.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import type { StoreOptions } from '../../../src/store/store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { change } from '../../support/sim-clusters.js';
+import { arenaBytes, arenaLimit } from '../../../../src/core/replica/health/memory.js';
+import type { StoreOptions } from '../../../../src/core/store/store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { MIB } from '../../../../src/shared/base/sizes.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { change } from '../../../support/sim-clusters.js';
 
 const GIB = 1024 * MIB;
 const tooMany = /OOM there are too many keys, and a higher memory limit does not help/;

@@ -1,8 +1,8 @@
 /** What a node without a leader tells its operator: what it knows, and no more. */
 import { describe, expect, it } from 'vitest';
-import { type Follower, LeaderlessWarning } from '../../../src/replica/health/leaderless.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
-import { three } from '../../support/sim-clusters.js';
+import { type Follower, LeaderlessWarning } from '../../../../src/core/replica/health/leaderless.js';
+import type { SimNode } from '../../../../src/testing/sim/cluster.js';
+import { three } from '../../../support/sim-clusters.js';
 
 const told = (node: SimNode): string[] =>
   node.lines.filter((line) => line.includes('no leader: ')).map((line) => line.replace(/^\S+ /, ''));

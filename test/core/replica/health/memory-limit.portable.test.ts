@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { change, initialMembers, joining, statusOf, three, voters } from '../../support/sim-clusters.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { change, initialMembers, joining, statusOf, three, voters } from '../../../support/sim-clusters.js';
 
 const MiB = 1024 ** 2;
 const value = 'v'.repeat(30_000);

@@ -1,12 +1,12 @@
 /** Work that frees memory continues at the memory limit: deletions, locks and queue workers. */
 
 import { describe, expect, it } from 'vitest';
-import type { SimClient } from '../../../src/sim/client.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import type { Config } from '../../../src/store/config.js';
-import type { StoreOptions } from '../../../src/store/store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { inCluster, tapped } from '../../client/coordination/support.js';
+import type { Config } from '../../../../src/core/store/config.js';
+import type { StoreOptions } from '../../../../src/core/store/store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import type { SimClient } from '../../../../src/testing/sim/client.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { inCluster, tapped } from '../../../client/coordination/support.js';
 
 type Simulated = Parameters<typeof tapped>[0];
 const MiB = 1024 ** 2;

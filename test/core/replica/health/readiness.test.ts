@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { Readiness } from '../../../src/replica/health/readiness.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { fake } from '../../support/fake.js';
-import { change } from '../../support/sim-clusters.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { Readiness } from '../../../../src/core/replica/health/readiness.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { fake } from '../../../support/fake.js';
+import { change } from '../../../support/sim-clusters.js';
 
 const probed = { httpPort: 9090 };
 const obstacleOf = (node: SimNode): string | undefined => node.running!.obstacle;

@@ -1,6 +1,6 @@
 /** A damaged log: its node repairs it from the other members, and counts only after that. */
 import { describe, expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
 
 const folder = '/data';
 

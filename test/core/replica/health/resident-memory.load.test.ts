@@ -1,9 +1,9 @@
-/** The peak resident memory of a real node that plans for 256 MiB (src/replica/health/memory.ts). */
+/** The peak resident memory of a real node that plans for 256 MiB (src/core/replica/health/memory.ts). */
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Failure, type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
-import { Cluster, until } from '../../support/cluster.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../../../src/shared/protocol/resp-client.js';
+import { Cluster, until } from '../../../support/cluster.js';
 
 const MIB = 1024 ** 2;
 const HASHES = 5_000;

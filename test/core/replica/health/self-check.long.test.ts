@@ -3,17 +3,17 @@
  * meanwhile.
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { NodeObserver } from '../../../src/config/observer.js';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { SimDisk } from '../../../src/env/sim-disk.js';
-import type { Raft } from '../../../src/raft/raft.js';
-import { SelfCheck } from '../../../src/replica/health/self-check.js';
-import { Rebuild } from '../../../src/replica/snapshots/rebuild.js';
-import { SimCluster, type SimNode, type StoreKind } from '../../../src/sim/cluster.js';
-import type { Store } from '../../../src/store/store.js';
+import type { NodeObserver } from '../../../../src/core/config/observer.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import type { Raft } from '../../../../src/core/raft/raft.js';
+import { SelfCheck } from '../../../../src/core/replica/health/self-check.js';
+import { Rebuild } from '../../../../src/core/replica/snapshots/rebuild.js';
+import type { Store } from '../../../../src/core/store/store.js';
+import { SimDisk } from '../../../../src/shared/env/sim-disk.js';
+import { SimCluster, type SimNode, type StoreKind } from '../../../../src/testing/sim/cluster.js';
+import { fake } from '../../../support/fake.js';
+import { overwrite } from '../../../support/snapshots.js';
 import { set } from '../../store/payloads.js';
-import { fake } from '../../support/fake.js';
-import { overwrite } from '../../support/snapshots.js';
 
 afterEach(() => vi.restoreAllMocks());
 

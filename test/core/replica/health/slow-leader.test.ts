@@ -1,8 +1,8 @@
 /** The rules for load and for repeated handovers, with given measurements. */
 import { expect, it } from 'vitest';
-import { Comparison, type Vitals } from '../../../src/replica/health/comparison.js';
-import { SlowLeader, type SlowLeaderHost } from '../../../src/replica/health/slow-leader.js';
-import { fake } from '../../support/fake.js';
+import { Comparison, type Vitals } from '../../../../src/core/replica/health/comparison.js';
+import { SlowLeader, type SlowLeaderHost } from '../../../../src/core/replica/health/slow-leader.js';
+import { fake } from '../../../support/fake.js';
 
 const wait = (ms: number) => ({ often: ms, longest: ms, latest: ms, base: 1 });
 const links = (ms: number) => ({ 1: wait(ms), 2: wait(ms), 3: wait(ms) });

@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { memberWarnings } from '../../../src/base/member-warnings.js';
-import { parseVitals } from '../../../src/replica/health/comparison.js';
-import { handOver } from '../../../src/replica/health/handover.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { type Conditions, calm } from '../../../src/sim/network.js';
-import type { SimCluster, SimNode, SimulateOptions } from '../../../src/sim/sim.js';
-import { latePackets, slowdowns } from '../../../tools/sim/faults/slow-members.js';
-import { checkRecovery, namedMembers } from '../../../tools/sim/recovery.js';
-import { inCluster } from '../../client/coordination/support.js';
-import { sized } from '../../support/size.js';
+import { parseVitals } from '../../../../src/core/replica/health/comparison.js';
+import { handOver } from '../../../../src/core/replica/health/handover.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import { memberWarnings } from '../../../../src/shared/base/member-warnings.js';
+import { type Conditions, calm } from '../../../../src/testing/sim/network.js';
+import type { SimCluster, SimNode, SimulateOptions } from '../../../../src/testing/sim/sim.js';
+import { latePackets, slowdowns } from '../../../../tools/sim/faults/slow-members.js';
+import { checkRecovery, namedMembers } from '../../../../tools/sim/recovery.js';
+import { inCluster } from '../../../client/coordination/support.js';
+import { sized } from '../../../support/size.js';
 
 type Members = { cluster: SimCluster; leader: SimNode; follower: SimNode };
 

@@ -1,9 +1,9 @@
 /** The reports by which a leader and its members tell each other how much space their disks have. */
 
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClusterSpace } from '../../../src/replica/health/free-space.js';
-import type { SpaceNotice } from '../../../src/transport/types.js';
-import { fake } from '../../support/fake.js';
+import { ClusterSpace } from '../../../../src/core/replica/health/free-space.js';
+import type { SpaceNotice } from '../../../../src/core/transport/types.js';
+import { fake } from '../../../support/fake.js';
 
 /** Reports on their way. */
 let sent: SpaceNotice[];

@@ -1,7 +1,7 @@
 /** `--advertise`: the address that others are told, and one list of `--peers` for all nodes. */
 import { describe, expect, it } from 'vitest';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import { initialMembers, kinds, voters } from '../../support/sim-clusters.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { initialMembers, kinds, voters } from '../../../support/sim-clusters.js';
 
 function sameFlags(seed: string): SimCluster {
   const cluster = new SimCluster(seed, kinds);

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { SimDisk } from '../../../src/env/sim-disk.js';
-import type { BootstrapRecord } from '../../../src/log/types.js';
-import { FirstStart } from '../../../src/replica/membership/bootstrap.js';
-import { Incarnations } from '../../../src/replica/membership/incarnations.js';
-import { Roster } from '../../../src/replica/membership/roster.js';
-import { originKey } from '../../../src/store/store.js';
-import { refuseForNow } from '../../../src/transport/refusal.js';
-import type { Hello } from '../../../src/transport/types.js';
-import { fake } from '../../support/fake.js';
+import type { BootstrapRecord } from '../../../../src/core/log/types.js';
+import { FirstStart } from '../../../../src/core/replica/membership/bootstrap.js';
+import { Incarnations } from '../../../../src/core/replica/membership/incarnations.js';
+import { Roster } from '../../../../src/core/replica/membership/roster.js';
+import { originKey } from '../../../../src/core/store/store.js';
+import { refuseForNow } from '../../../../src/core/transport/refusal.js';
+import type { Hello } from '../../../../src/core/transport/types.js';
+import { SimDisk } from '../../../../src/shared/env/sim-disk.js';
+import { fake } from '../../../support/fake.js';
 
 const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${8079 + id}` }));
 const identityOf = (id: number, folder = 0) => new Uint8Array(16).fill(id * 16 + folder);

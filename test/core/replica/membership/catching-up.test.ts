@@ -1,6 +1,6 @@
 /** A node encodes commands by the cluster's settings, also if it has not heard of them yet. */
 import { expect, it } from 'vitest';
-import { SimCluster } from '../../../src/sim/cluster.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
 
 it('a member that has never met a leader keeps a key of database 0 out of database 1', async () => {
   const cluster = new SimCluster('cut off at the start', ['wasm', 'wasm', 'wasm']);

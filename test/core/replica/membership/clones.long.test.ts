@@ -3,13 +3,13 @@
  * original, and both take writes. CLONE_SEEDS sets the number of seeds.
  */
 import { expect, it } from 'vitest';
-import type { NodeObserver } from '../../../src/config/observer.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { SeededRandom } from '../../../src/sim/random.js';
-import { networkFaults } from '../../../tools/sim/faults/network.js';
-import { processFaults } from '../../../tools/sim/faults/process.js';
-import { Stage } from '../../../tools/sim/stage.js';
-import { idleObserver } from '../../support/observer.js';
+import type { NodeObserver } from '../../../../src/core/config/observer.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { SeededRandom } from '../../../../src/testing/sim/random.js';
+import { networkFaults } from '../../../../tools/sim/faults/network.js';
+import { processFaults } from '../../../../tools/sim/faults/process.js';
+import { Stage } from '../../../../tools/sim/stage.js';
+import { idleObserver } from '../../../support/observer.js';
 import { copyOf, movedAmong, startAgain } from './moving.js';
 
 const seeds = Number(process.env.CLONE_SEEDS ?? 30);

@@ -1,7 +1,7 @@
-/** How a node finds out which cluster it belongs to (src/replica/membership/cluster-discovery.ts). */
+/** How a node finds out which cluster it belongs to (src/core/replica/membership/cluster-discovery.ts). */
 import { describe, expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { calm } from '../../../src/sim/network.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { calm } from '../../../../src/testing/sim/network.js';
 import {
   alone,
   aloneOptions,
@@ -14,7 +14,7 @@ import {
   three,
   voters,
   wipe,
-} from '../../support/sim-clusters.js';
+} from '../../../support/sim-clusters.js';
 import { refuseNotes } from './full-disk.js';
 
 /** A cluster of four whose node 4 is gone for good, and an empty machine at its address. */

@@ -1,6 +1,6 @@
 /** A full disk that refuses notes, while the log goes on in the space that it has allocated. */
-import { DiskError } from '../../../src/env/env.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
+import { DiskError } from '../../../../src/shared/env/env.js';
+import type { SimNode } from '../../../../src/testing/sim/cluster.js';
 
 /** Fails each write of these notes, until the returned function is called. */
 export function refuseNotes(nodes: readonly SimNode[], ...names: readonly string[]): () => void {

@@ -1,12 +1,12 @@
 /** A cluster whose record of the members is full of removed ones. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { ClusterStatus } from '../../../src/protocol/cluster.js';
-import * as ask from '../../../src/replica/membership/ask.js';
-import { Kind, type Member, maxRecordBytes } from '../../../src/replica/membership/members.js';
-import type { ReplicaHost } from '../../../src/replica/replica.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import type { SimCluster } from '../../../src/sim/cluster.js';
-import { alone, change, joining, statusOf, voters } from '../../support/sim-clusters.js';
+import * as ask from '../../../../src/core/replica/membership/ask.js';
+import { Kind, type Member, maxRecordBytes } from '../../../../src/core/replica/membership/members.js';
+import type { ReplicaHost } from '../../../../src/core/replica/replica.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import type { ClusterStatus } from '../../../../src/shared/protocol/cluster.js';
+import type { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { alone, change, joining, statusOf, voters } from '../../../support/sim-clusters.js';
 
 /** Each takes 40 bytes of the record. */
 const removed = (id: number): Member => ({

@@ -1,11 +1,11 @@
 /** `--max-data-version`, with a program that supports one data version more than the held one. */
 import { expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { NEWEST_VERSION } from '../../../src/protocol/data-versions.js';
-import { describeHolds } from '../../../src/protocol/version-hold.js';
-import type { NodeStatus } from '../../../src/server/clients/status.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import { NextStore, nextVersion } from '../../support/next-store.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import type { NodeStatus } from '../../../../src/node/server/clients/status.js';
+import { NEWEST_VERSION } from '../../../../src/shared/protocol/data-versions.js';
+import { describeHolds } from '../../../../src/shared/protocol/version-hold.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { NextStore, nextVersion } from '../../../support/next-store.js';
 
 const held = { maxDataVersion: NEWEST_VERSION };
 

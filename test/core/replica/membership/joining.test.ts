@@ -1,7 +1,7 @@
 /** Nodes join a cluster, and its members know them. */
 import { describe, expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { calm } from '../../../src/sim/network.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { calm } from '../../../../src/testing/sim/network.js';
 import {
   alone,
   aloneOptions,
@@ -14,7 +14,7 @@ import {
   statusOf,
   three,
   voters,
-} from '../../support/sim-clusters.js';
+} from '../../../support/sim-clusters.js';
 
 describe('joining', () => {
   it.each([

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isSingleStep } from '../../../src/raft/membership.js';
-import type { Raft } from '../../../src/raft/raft.js';
-import type { PeerStatus } from '../../../src/raft/types.js';
-import { Changes, limitGoal, removeGoal } from '../../../src/replica/membership/changes.js';
+import { isSingleStep } from '../../../../src/core/raft/membership.js';
+import type { Raft } from '../../../../src/core/raft/raft.js';
+import type { PeerStatus } from '../../../../src/core/raft/types.js';
+import { Changes, limitGoal, removeGoal } from '../../../../src/core/replica/membership/changes.js';
 import {
   afterJointChange,
   describeMembers,
@@ -23,9 +23,9 @@ import {
   withLearner,
   withoutMember,
   withPromoted,
-} from '../../../src/replica/membership/members.js';
+} from '../../../../src/core/replica/membership/members.js';
+import { fake } from '../../../support/fake.js';
 import { drawing } from '../../log/drawing.js';
-import { fake } from '../../support/fake.js';
 
 const identityOf = (n: number) => new Uint8Array(16).fill(n);
 const three = toInitialMembers([3, 1, 2].map((id) => ({ id, address: `host${id}:80`, identity: identityOf(id) })));
@@ -50,7 +50,7 @@ describe('a voter', () => {
 
 describe('the member record', () => {
   it('has the layout documented in the source', () => {
-    const rows = drawing(readFileSync('src/replica/membership/members.ts', 'utf8'), 'directory identity; zeros');
+    const rows = drawing(readFileSync('src/core/replica/membership/members.ts', 'utf8'), 'directory identity; zeros');
     const at = (text: string) => rows.filter((row) => row.text.startsWith(text)).map(({ offset }) => offset);
     expect(at('format: 1')).toEqual([MembersOffset.format]);
     expect(at('number of members')).toEqual([MembersOffset.count]);

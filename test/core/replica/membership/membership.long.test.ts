@@ -1,6 +1,6 @@
 /** Members leave, lose their directories, stay away and hand over the leadership. */
 import { describe, expect, it } from 'vitest';
-import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
+import type { SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
 import {
   alone,
   aloneOptions,
@@ -12,7 +12,7 @@ import {
   three,
   voters,
   wipe,
-} from '../../support/sim-clusters.js';
+} from '../../../support/sim-clusters.js';
 
 describe('removal', () => {
   it('a removed follower stops with an explanation, and can rejoin only after an invitation', async () => {

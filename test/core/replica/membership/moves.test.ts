@@ -1,14 +1,14 @@
 /** `--moved`: members at new addresses, and copies of directories that must not pass for them. */
 import { describe, expect, it } from 'vitest';
-import type { NodeObserver } from '../../../src/config/observer.js';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { SimDisk } from '../../../src/env/sim-disk.js';
-import { LostEntriesError } from '../../../src/raft/invariant.js';
-import { readNote } from '../../../src/replica/membership/notes.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { idleObserver } from '../../support/observer.js';
-import { statusOf, wipe } from '../../support/sim-clusters.js';
+import type { NodeObserver } from '../../../../src/core/config/observer.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { LostEntriesError } from '../../../../src/core/raft/invariant.js';
+import { readNote } from '../../../../src/core/replica/membership/notes.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import { SimDisk } from '../../../../src/shared/env/sim-disk.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { idleObserver } from '../../../support/observer.js';
+import { statusOf, wipe } from '../../../support/sim-clusters.js';
 import { refuseNotes } from './full-disk.js';
 import { addressesOf, copyOf, hasLogged, movedAmong, relocate, startAgain } from './moving.js';
 

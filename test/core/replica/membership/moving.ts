@@ -1,6 +1,6 @@
 /** Moves members of a simulated cluster to other machines, and copies their directories. */
-import type { NodeOptions } from '../../../src/config/options.js';
-import { type SimCluster, SimNode } from '../../../src/sim/cluster.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { type SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
 
 /** A node with a copy of this one's directory, as it is now, on the machine `host`. It has not been started. */
 export function copyOf(cluster: SimCluster, node: SimNode, host: string): SimNode {

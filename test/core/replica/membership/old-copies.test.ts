@@ -1,7 +1,7 @@
 /** Data directories that are older than what their node has acknowledged. */
 import { describe, expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { alone, initialMembers, joining, three, voters } from '../../support/sim-clusters.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { alone, initialMembers, joining, three, voters } from '../../../support/sim-clusters.js';
 
 describe('an old copy of a data directory', () => {
   it('is refused even after all others have restarted, and nothing acknowledged is lost', async () => {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { Log } from '../../../src/log/log.js';
-import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/log/record.js';
-import type { BootstrapRecord } from '../../../src/log/types.js';
-import type { Entry } from '../../../src/raft/types.js';
+import type { Log } from '../../../../src/core/log/log.js';
+import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../../src/core/log/record.js';
+import type { BootstrapRecord } from '../../../../src/core/log/types.js';
+import type { Entry } from '../../../../src/core/raft/types.js';
 import {
   afterJointChange,
   formatMembers,
@@ -11,14 +11,14 @@ import {
   withInvited,
   withLearner,
   withoutMember,
-} from '../../../src/replica/membership/members.js';
-import { Roster, scanMembers } from '../../../src/replica/membership/roster.js';
-import { encodeConfig } from '../../../src/store/config.js';
-import { EntryType, type Store } from '../../../src/store/store.js';
-import { type Refusal, refuse, refuseForNow } from '../../../src/transport/refusal.js';
-import type { Hello } from '../../../src/transport/types.js';
+} from '../../../../src/core/replica/membership/members.js';
+import { Roster, scanMembers } from '../../../../src/core/replica/membership/roster.js';
+import { encodeConfig } from '../../../../src/core/store/config.js';
+import { EntryType, type Store } from '../../../../src/core/store/store.js';
+import { type Refusal, refuse, refuseForNow } from '../../../../src/core/transport/refusal.js';
+import type { Hello } from '../../../../src/core/transport/types.js';
+import { fake } from '../../../support/fake.js';
 import { plainCrc32c } from '../../log/crc32c.js';
-import { fake } from '../../support/fake.js';
 
 const identityOf = (id: number, folder = 0) => new Uint8Array(16).fill(id * 16 + folder);
 const addressOf = (id: number) => `host${id}:80`;

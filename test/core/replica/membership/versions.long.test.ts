@@ -1,20 +1,20 @@
 /**
  * Rolling upgrades: members with different programs have the same state at every index
- * (src/replica/membership/versions.ts).
+ * (src/core/replica/membership/versions.ts).
  */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { MIN_WRITE_VERSION } from '../../../src/protocol/data-versions.js';
-import { RELEASE } from '../../../src/protocol/release.js';
-import { Versions } from '../../../src/replica/membership/versions.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { type VersionRange, versions } from '../../../src/store/store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { withOldData } from '../../../tools/sim/old-data.js';
-import { fake } from '../../support/fake.js';
-import { NextStore, nextVersion } from '../../support/next-store.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { Versions } from '../../../../src/core/replica/membership/versions.js';
+import { type VersionRange, versions } from '../../../../src/core/store/store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import { MIN_WRITE_VERSION } from '../../../../src/shared/protocol/data-versions.js';
+import { RELEASE } from '../../../../src/shared/protocol/release.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { withOldData } from '../../../../tools/sim/old-data.js';
+import { fake } from '../../../support/fake.js';
+import { NextStore, nextVersion } from '../../../support/next-store.js';
 
 const next: Partial<NodeOptions> = { makeStore: (options) => new NextStore(options) };
 /** A later program, which no longer knows earlier versions. */

@@ -4,11 +4,11 @@
  * seeds.
  */
 import { describe, expect, it } from 'vitest';
-import { toHex } from '../../../src/base/bytes.js';
-import type { NodeObserver } from '../../../src/config/observer.js';
-import type { Log } from '../../../src/log/log.js';
-import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import { voters } from '../../support/sim-clusters.js';
+import type { NodeObserver } from '../../../../src/core/config/observer.js';
+import type { Log } from '../../../../src/core/log/log.js';
+import { toHex } from '../../../../src/shared/base/bytes.js';
+import type { SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
+import { voters } from '../../../support/sim-clusters.js';
 import { backupOf, dataDir, filesIn, lose, observerOf, recover, restore, running, stop } from './fixtures.js';
 
 /** Watches all nodes. It notes the first value of each fact, and a violation if another one follows. */

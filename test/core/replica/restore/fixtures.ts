@@ -1,18 +1,18 @@
 /** Backups, restores and recoveries on the machines of a simulated cluster. */
 import { expect } from 'vitest';
-import type { NodeObserver } from '../../../src/config/observer.js';
-import type { Env } from '../../../src/env/env.js';
-import type { SimDisk } from '../../../src/env/sim-disk.js';
-import { readWhole } from '../../../src/log/files.js';
-import { encodeBackup } from '../../../src/replica/backup/file.js';
-import { decodeBackup } from '../../../src/replica/backup/transfer.js';
-import { versionIn } from '../../../src/replica/membership/versions.js';
-import { type RestoreOptions, restoreBackup } from '../../../src/replica/restore/from-backup.js';
-import { type RecoverOptions, recoverDataDir } from '../../../src/replica/restore/from-directory.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import type { Store } from '../../../src/store/store.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { kinds, statusOf, wipe } from '../../support/sim-clusters.js';
+import type { NodeObserver } from '../../../../src/core/config/observer.js';
+import { readWhole } from '../../../../src/core/log/files.js';
+import { encodeBackup } from '../../../../src/core/replica/backup/file.js';
+import { decodeBackup } from '../../../../src/core/replica/backup/transfer.js';
+import { versionIn } from '../../../../src/core/replica/membership/versions.js';
+import { type RestoreOptions, restoreBackup } from '../../../../src/core/replica/restore/from-backup.js';
+import { type RecoverOptions, recoverDataDir } from '../../../../src/core/replica/restore/from-directory.js';
+import type { Store } from '../../../../src/core/store/store.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import type { Env } from '../../../../src/shared/env/env.js';
+import type { SimDisk } from '../../../../src/shared/env/sim-disk.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { kinds, statusOf, wipe } from '../../../support/sim-clusters.js';
 
 export const dataDir = '/data';
 const stores = new WeakMap<SimNode, Store>();

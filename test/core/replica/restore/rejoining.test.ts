@@ -1,9 +1,9 @@
 /** After a restore or a recovery the other nodes join with their usual flags, and two clusters never both serve. */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { readNote, writeNote } from '../../../src/replica/membership/notes.js';
-import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import { aloneOptions, change, joining, statusOf, voters } from '../../support/sim-clusters.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { readNote, writeNote } from '../../../../src/core/replica/membership/notes.js';
+import type { SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
+import { aloneOptions, change, joining, statusOf, voters } from '../../../support/sim-clusters.js';
 import { refuseNotes } from '../membership/full-disk.js';
 import { movedAmong, relocate } from '../membership/moving.js';
 import { backupOf, dataDir, filesIn, lose, recover, restore, revisionAt, running, stop } from './fixtures.js';

@@ -1,11 +1,11 @@
 /** What `backup restore` and `recover` make of a directory, and what they refuse. */
 import { describe, expect, it } from 'vitest';
-import type { SimDisk } from '../../../src/env/sim-disk.js';
-import { writeAtomically } from '../../../src/log/files.js';
-import { encodeBackup } from '../../../src/replica/backup/file.js';
-import { decodeBackup } from '../../../src/replica/backup/transfer.js';
-import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import { aloneOptions, change, statusOf } from '../../support/sim-clusters.js';
+import { writeAtomically } from '../../../../src/core/log/files.js';
+import { encodeBackup } from '../../../../src/core/replica/backup/file.js';
+import { decodeBackup } from '../../../../src/core/replica/backup/transfer.js';
+import type { SimDisk } from '../../../../src/shared/env/sim-disk.js';
+import type { SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
+import { aloneOptions, change, statusOf } from '../../../support/sim-clusters.js';
 import { backupOf, dataDir, filesIn, lose, recover, restore, revisionAt, running, stop } from './fixtures.js';
 
 async function savedAndLost(seed: string, ...commands: readonly string[]) {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { calm } from '../../../src/sim/network.js';
-import { started, told } from '../../support/snapshots.js';
+import { calm } from '../../../../src/testing/sim/network.js';
+import { started, told } from '../../../support/snapshots.js';
 
 const MIB = 1024 ** 2;
 

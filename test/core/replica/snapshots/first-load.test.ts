@@ -1,9 +1,9 @@
 /** What a start reads, and what it says while that takes long. */
 import { expect, it } from 'vitest';
-import { BLOCK_BYTES } from '../../../src/log/snapshots/snapshot-file.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import type { SimNode, StoreKind } from '../../../src/sim/cluster.js';
-import { agreed, directory, files, started, told } from '../../support/snapshots.js';
+import { BLOCK_BYTES } from '../../../../src/core/log/snapshots/snapshot-file.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import type { SimNode, StoreKind } from '../../../../src/testing/sim/cluster.js';
+import { agreed, directory, files, started, told } from '../../../support/snapshots.js';
 
 const runtimeOf = (node: SimNode) => node.running as NodeRuntime;
 

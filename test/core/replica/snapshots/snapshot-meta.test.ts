@@ -1,8 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import type { NewSnapshot } from '../../../src/log/types.js';
-import { formatMembers, Kind, type Members } from '../../../src/replica/membership/members.js';
-import { decodeSnapshotMeta, encodeSnapshotMeta, MetaOffset } from '../../../src/replica/snapshots/snapshot-meta.js';
+import type { NewSnapshot } from '../../../../src/core/log/types.js';
+import { formatMembers, Kind, type Members } from '../../../../src/core/replica/membership/members.js';
+import {
+  decodeSnapshotMeta,
+  encodeSnapshotMeta,
+  MetaOffset,
+} from '../../../../src/core/replica/snapshots/snapshot-meta.js';
 
 const state = {
   applied: 4_100,
@@ -54,7 +58,10 @@ describe('the metadata of a snapshot', () => {
 
   it('has the layout documented in the source', () => {
     const names = Object.entries(MetaOffset).filter(([name]) => name !== 'members');
-    const text = readFileSync(new URL('../../../src/replica/snapshots/snapshot-meta.ts', import.meta.url), 'utf8');
+    const text = readFileSync(
+      new URL('../../../../src/core/replica/snapshots/snapshot-meta.ts', import.meta.url),
+      'utf8',
+    );
     const from = text.indexOf('directory identity of the member that made it');
     const drawing = text.slice(text.lastIndexOf('```', from), text.indexOf('```', from));
     const rows = [...drawing.matchAll(/^[ *]*(\d+) {2}\S/gm)].map(([, at]) => Number(at));

@@ -1,7 +1,7 @@
 /** The leader's timeouts while it sends a snapshot of 32 GiB, whose every step takes minutes. */
 import { expect, it } from 'vitest';
-import { SnapshotSending } from '../../../src/replica/snapshots/snapshot-sending.js';
-import { fake } from '../../support/fake.js';
+import { SnapshotSending } from '../../../../src/core/replica/snapshots/snapshot-sending.js';
+import { fake } from '../../../support/fake.js';
 
 const info = { index: 100, size: 32 * 1024 ** 3, meta: new Uint8Array(0) };
 const about = { from: 2, index: info.index, key: 0 };

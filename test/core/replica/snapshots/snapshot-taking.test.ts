@@ -1,11 +1,11 @@
 import { describe, expect, it, vi } from 'vitest';
-import { LogError } from '../../../src/log/types.js';
-import type { Replica } from '../../../src/replica/replica.js';
-import { minShare, SnapshotTaking } from '../../../src/replica/snapshots/snapshot-taking.js';
-import { LARGEST_CHUNK, SnapshotEntry } from '../../../src/store/snapshot.js';
-import { logicalSize } from '../../../src/store/store.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { fake } from '../../support/fake.js';
+import { LogError } from '../../../../src/core/log/types.js';
+import type { Replica } from '../../../../src/core/replica/replica.js';
+import { minShare, SnapshotTaking } from '../../../../src/core/replica/snapshots/snapshot-taking.js';
+import { LARGEST_CHUNK, SnapshotEntry } from '../../../../src/core/store/snapshot.js';
+import { logicalSize } from '../../../../src/core/store/store.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import { fake } from '../../../support/fake.js';
 
 /** The node's log has a snapshot of entry 100, and a few entries after it. */
 function taking(hasSpace: boolean) {

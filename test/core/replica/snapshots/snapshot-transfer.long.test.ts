@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import { change } from '../../support/sim-clusters.js';
-import { agreed, all, directory, files, overwrite, started, told } from '../../support/snapshots.js';
+import type { SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
+import { change } from '../../../support/sim-clusters.js';
+import { agreed, all, directory, files, overwrite, started, told } from '../../../support/snapshots.js';
 
 const stores = ['wasm', 'js', 'wasm'] as const;
 /** Slow enough for much to happen while a snapshot is in progress. */

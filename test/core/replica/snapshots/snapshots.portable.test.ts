@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { SnapshotInfo } from '../../../src/log/types.js';
-import { LogTime } from '../../../src/replica/time/log-time.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
-import { agreed, directoryBytes, files, overwrite, started } from '../../support/snapshots.js';
+import type { SnapshotInfo } from '../../../../src/core/log/types.js';
+import { LogTime } from '../../../../src/core/replica/time/log-time.js';
+import type { SimNode } from '../../../../src/testing/sim/cluster.js';
+import { agreed, directoryBytes, files, overwrite, started } from '../../../support/snapshots.js';
 
 describe('a single node', () => {
   it.each([
@@ -84,7 +84,7 @@ describe('a single node', () => {
     await cluster.sleep(2_000);
     cluster.kill(node);
     // As if the store had calculated another hash.
-    const { JsStore } = await import('../../../src/store/twin/js-store.js');
+    const { JsStore } = await import('../../../../src/core/store/twin/js-store.js');
     const { loadEnd } = JsStore.prototype;
     JsStore.prototype.loadEnd = function (state) {
       return loadEnd.call(this, { ...state, keys: state.keys + 1 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
 
 const stores = ['wasm', 'js', 'wasm'] as const;
 

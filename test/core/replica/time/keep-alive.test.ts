@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Round } from '../../../src/executor/round.js';
-import { Links } from '../../../src/replica/links.js';
-import { inCluster } from '../../client/coordination/support.js';
+import { Links } from '../../../../src/core/replica/links.js';
+import { Round } from '../../../../src/execution/executor/round.js';
+import { inCluster } from '../../../client/coordination/support.js';
 
 it('a leader keeps sending heartbeats during a short script that process pauses have slowed down', () =>
   inCluster(async (cluster) => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../../src/base/format.js';
-import { writeRecordHeader } from '../../../src/log/record.js';
-import { LogTime } from '../../../src/replica/time/log-time.js';
+import { writeRecordHeader } from '../../../../src/core/log/record.js';
+import { LogTime } from '../../../../src/core/replica/time/log-time.js';
+import { HEADER_BYTES } from '../../../../src/shared/base/format.js';
 import { plainCrc32c } from '../../log/crc32c.js';
 
 /** A log whose last entry can be set, and the log time of a node with that log. */

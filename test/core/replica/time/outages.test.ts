@@ -1,7 +1,7 @@
 /** TTLs run on during a long time without a leader, as far as a majority has measured it. */
 import { expect, it, type MockInstance, vi } from 'vitest';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { Raft } from '../../../src/raft/raft.js';
-import { PassingTime } from '../../../src/replica/time/passing-time.js';
-import { fake } from '../../support/fake.js';
+import type { Raft } from '../../../../src/core/raft/raft.js';
+import { PassingTime } from '../../../../src/core/replica/time/passing-time.js';
+import { fake } from '../../../support/fake.js';
 
 function setUp(role: 'leader' | 'follower', leader = 1) {
   const state = { age: 0, hasSpace: true, commit: 7, did: [] as string[] };

@@ -1,6 +1,6 @@
 /** A restart does not give back the TTL that has passed since the last write. */
 import { expect, it } from 'vitest';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
 
 async function started(size: number): Promise<SimCluster> {
   const cluster = new SimCluster('lifetimes', Array(size).fill('wasm'));

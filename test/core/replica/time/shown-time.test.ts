@@ -2,8 +2,8 @@
  * TTL, PTTL and BEGIN while no client writes: the time that they show passes, is in the log, and costs next to nothing.
  */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
 
 async function start(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
   const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm'], options);

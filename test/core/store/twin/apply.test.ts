@@ -1,12 +1,12 @@
 /** What only the twin can be asked: a heap that is too small for the next entry. */
 import { expect, test } from 'vitest';
-import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/log/record.js';
-import { crc32c } from '../../../src/store/crc32c.js';
-import { defaultLimits, EntryType } from '../../../src/store/store.js';
-import { Texts } from '../../../src/store/texts.js';
-import { Applier } from '../../../src/store/twin/apply.js';
-import { ignoreReplies } from '../../../src/store/twin/operations.js';
-import { Table } from '../../../src/store/twin/table.js';
+import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../../src/core/log/record.js';
+import { crc32c } from '../../../../src/core/store/crc32c.js';
+import { defaultLimits, EntryType } from '../../../../src/core/store/store.js';
+import { Texts } from '../../../../src/core/store/texts.js';
+import { Applier } from '../../../../src/core/store/twin/apply.js';
+import { ignoreReplies } from '../../../../src/core/store/twin/operations.js';
+import { Table } from '../../../../src/core/store/twin/table.js';
 import { testOptions } from '../harness.js';
 import { dataPayload, peer, set } from '../payloads.js';
 

@@ -1,4 +1,4 @@
-import { JsStore } from '../../../src/store/twin/js-store.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
 import { contract } from '../contract.js';
 
 contract('JsStore', (options) => new JsStore(options));

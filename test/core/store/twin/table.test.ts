@@ -1,8 +1,8 @@
 /** The twin's records, versions and pins against a model that keeps every state whole. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { logicalSize } from '../../../src/store/store.js';
-import { Table } from '../../../src/store/twin/table.js';
+import { logicalSize } from '../../../../src/core/store/store.js';
+import { Table } from '../../../../src/core/store/twin/table.js';
 import { referenceSize } from '../payloads.js';
 
 type State = ReadonlyMap<string, string>;

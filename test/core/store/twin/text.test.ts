@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { quote } from '../../../src/base/quote.js';
-import { splitArgs } from '../../../src/store/twin/text.js';
-import { cpuMs, minRatio } from '../../support/windows.js';
+import { splitArgs } from '../../../../src/core/store/twin/text.js';
+import { quote } from '../../../../src/shared/base/quote.js';
+import { cpuMs, minRatio } from '../../../support/windows.js';
 
 describe('a value of 1 MiB', () => {
   it.each([

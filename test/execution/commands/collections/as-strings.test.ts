@@ -1,15 +1,15 @@
 /** What the commands on strings and keys make of a collection, in a store alone. No client ever sees its head. */
 import { describe, expect, it } from 'vitest';
-import { messages } from '../../../src/protocol/commands.js';
-import { noPages, pageKey, typeNames, ValueType } from '../../../src/store/collections.js';
-import { PinnedReader } from '../../../src/store/pinned.js';
-import type { Effect } from '../../../src/store/rounds.js';
-import type { Store } from '../../../src/store/store.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { Harness, testOptions, textOf } from '../../store/harness.js';
-import { atVersion, play, put } from '../../store/rounds.js';
-import { atomic, list, step } from '../../store/steps.js';
+import { noPages, pageKey, typeNames, ValueType } from '../../../../src/core/store/collections.js';
+import { PinnedReader } from '../../../../src/core/store/pinned.js';
+import type { Effect } from '../../../../src/core/store/rounds.js';
+import type { Store } from '../../../../src/core/store/store.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { messages } from '../../../../src/shared/protocol/commands.js';
+import { Harness, testOptions, textOf } from '../../../core/store/harness.js';
+import { atVersion, play, put } from '../../../core/store/rounds.js';
+import { atomic, list, step } from '../../../core/store/steps.js';
 
 const id = 'id-of-it';
 const head = `${id}secret`;

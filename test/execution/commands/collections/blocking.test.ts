@@ -1,7 +1,7 @@
 /** Blocked clients on a simulated cluster: the order in which they are served, and what ends a wait. */
 import { describe, expect, it, vi } from 'vitest';
-import { blockMsOf } from '../../../src/client/command-kind.js';
-import { Forwarder } from '../../../src/executor/forwarder.js';
+import { blockMsOf } from '../../../../src/client/command-kind.js';
+import { Forwarder } from '../../../../src/execution/executor/forwarder.js';
 import { array, type Blocked, Queues } from './queues.js';
 
 async function stop(cluster: Queues, withinMs: number): Promise<void> {

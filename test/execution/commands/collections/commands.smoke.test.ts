@@ -1,12 +1,12 @@
 /** What the recorded cases cannot show of the commands on collections: limits, cursors, chance, and the work done. */
 import { expect, it } from 'vitest';
-import { callCommand } from '../../../src/commands/commands.js';
-import type { Keyspace } from '../../../src/commands/keyspace.js';
-import { Cursors } from '../../../src/commands/listing/cursors.js';
-import { scoreBytes, scoreIn, scoreOf, showDouble } from '../../../src/commands/numbers/scores.js';
-import { Failure, type Reply } from '../../../src/commands/replies/reply.js';
-import { seededRandom } from '../../../src/commands/scripts/seeded.js';
-import { keyspaceOver, limitToShortReplies, MapSource } from '../../support/keyspace.js';
+import { callCommand } from '../../../../src/execution/commands/commands.js';
+import type { Keyspace } from '../../../../src/execution/commands/keyspace.js';
+import { Cursors } from '../../../../src/execution/commands/listing/cursors.js';
+import { scoreBytes, scoreIn, scoreOf, showDouble } from '../../../../src/execution/commands/numbers/scores.js';
+import { Failure, type Reply } from '../../../../src/execution/commands/replies/reply.js';
+import { seededRandom } from '../../../../src/execution/commands/scripts/seeded.js';
+import { keyspaceOver, limitToShortReplies, MapSource } from '../../../support/keyspace.js';
 
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
 

@@ -1,6 +1,6 @@
 /** The reads and claims of stream consumers that find nothing, in a cluster. */
 import { expect, it } from 'vitest';
-import { SimCluster } from '../../../src/sim/cluster.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
 
 async function start() {
   const cluster = new SimCluster('consumers', ['wasm', 'wasm', 'wasm']);

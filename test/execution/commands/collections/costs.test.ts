@@ -1,9 +1,9 @@
 import { describe, expect, it, vi } from 'vitest';
-import { Pages } from '../../../src/commands/collections/pages.js';
-import { runRequest, shortBudget } from '../../../src/executor/run-request.js';
-import { Budget } from '../../../src/lua/budget.js';
-import { keyspaceOver } from '../../support/keyspace.js';
-import { stillClock } from '../../support/still-clock.js';
+import { Pages } from '../../../../src/execution/commands/collections/pages.js';
+import { runRequest, shortBudget } from '../../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../../src/execution/lua/budget.js';
+import { keyspaceOver } from '../../../support/keyspace.js';
+import { stillClock } from '../../../support/still-clock.js';
 import { countCosts } from './costs.js';
 import { check } from './tree-checker.js';
 

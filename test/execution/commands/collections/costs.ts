@@ -1,13 +1,13 @@
 /** What commands on a large collection read and log, counted on the kernel's store. */
 import { expect, it } from 'vitest';
-import type { TreeItem } from '../../../src/commands/collections/tree.js';
-import { scoreBytes } from '../../../src/commands/numbers/scores.js';
-import { ok } from '../../../src/commands/replies/reply.js';
-import { minId, u64 } from '../../../src/commands/streams/ids.js';
-import { packFields } from '../../../src/commands/streams/stream.js';
-import { ValueType } from '../../../src/store/collections.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { testOptions } from '../../store/harness.js';
+import { ValueType } from '../../../../src/core/store/collections.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import type { TreeItem } from '../../../../src/execution/commands/collections/tree.js';
+import { scoreBytes } from '../../../../src/execution/commands/numbers/scores.js';
+import { ok } from '../../../../src/execution/commands/replies/reply.js';
+import { minId, u64 } from '../../../../src/execution/commands/streams/ids.js';
+import { packFields } from '../../../../src/execution/commands/streams/stream.js';
+import { testOptions } from '../../../core/store/harness.js';
 import type { Loaded } from './loader.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 

@@ -1,11 +1,11 @@
 /** Collections with pages, and trash that is half freed, through all that copies or reloads a node's state. */
 import { describe, expect, it } from 'vitest';
-import { encodeBackup } from '../../../src/replica/backup/file.js';
-import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import { BackupClient } from '../../../tools/sim/backup-client.js';
-import { lose, recover, restore, running, stop } from '../../replica/restore/fixtures.js';
-import { aloneOptions } from '../../support/sim-clusters.js';
-import { agreed, all, files, told } from '../../support/snapshots.js';
+import { encodeBackup } from '../../../../src/core/replica/backup/file.js';
+import type { SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
+import { BackupClient } from '../../../../tools/sim/backup-client.js';
+import { lose, recover, restore, running, stop } from '../../../core/replica/restore/fixtures.js';
+import { aloneOptions } from '../../../support/sim-clusters.js';
+import { agreed, all, files, told } from '../../../support/snapshots.js';
 
 const names = Array.from({ length: 60 }, (_, i) => `${i}`.padEnd(i % 20 === 0 ? 400 : 50, '.'));
 const writes = [

@@ -1,9 +1,9 @@
 /** Random commands on a hash whose fields expire, against a model, with no leader that deletes expired fields. */
 import { expect, it } from 'vitest';
-import { expireEarliest, openHash } from '../../../src/commands/fields/hash.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { Dice } from '../../store/dice.js';
-import { testOptions } from '../../store/harness.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { expireEarliest, openHash } from '../../../../src/execution/commands/fields/hash.js';
+import { Dice } from '../../../core/store/dice.js';
+import { testOptions } from '../../../core/store/harness.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 import { check } from './tree-checker.js';
 

@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { wrongType } from '../../../src/commands/arguments.js';
-import { freeTrash } from '../../../src/commands/collections/trash.js';
-import { ok } from '../../../src/commands/replies/reply.js';
-import type { Part } from '../../../src/executor/run-request.js';
-import { pageKey, trashId, trashStartKey, ValueType } from '../../../src/store/collections.js';
-import { logicalSize } from '../../../src/store/store.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { testOptions } from '../../store/harness.js';
-import { scriptOf, smallLimits } from '../../support/keyspace.js';
+import { pageKey, trashId, trashStartKey, ValueType } from '../../../../src/core/store/collections.js';
+import { logicalSize } from '../../../../src/core/store/store.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { wrongType } from '../../../../src/execution/commands/arguments.js';
+import { freeTrash } from '../../../../src/execution/commands/collections/trash.js';
+import { ok } from '../../../../src/execution/commands/replies/reply.js';
+import type { Part } from '../../../../src/execution/executor/run-request.js';
+import { testOptions } from '../../../core/store/harness.js';
+import { scriptOf, smallLimits } from '../../../support/keyspace.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 import { check } from './tree-checker.js';
 

@@ -1,15 +1,15 @@
 /** Strings and elements in sequences of pages: commands cannot tell, and no page is lost or left behind. */
 import { beforeAll, describe, expect, it, vi } from 'vitest';
-import { limitsOf } from '../../../src/commands/limits.js';
-import { encode } from '../../../src/commands/replies/reply.js';
-import { runRequest, shortBudget } from '../../../src/executor/run-request.js';
-import { ValueType } from '../../../src/store/collections.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { Dice } from '../../store/dice.js';
-import { testOptions } from '../../store/harness.js';
-import { scriptOf } from '../../support/keyspace.js';
-import { stillClock } from '../../support/still-clock.js';
+import { ValueType } from '../../../../src/core/store/collections.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { limitsOf } from '../../../../src/execution/commands/limits.js';
+import { encode } from '../../../../src/execution/commands/replies/reply.js';
+import { runRequest, shortBudget } from '../../../../src/execution/executor/run-request.js';
+import { Dice } from '../../../core/store/dice.js';
+import { testOptions } from '../../../core/store/harness.js';
+import { scriptOf } from '../../../support/keyspace.js';
+import { stillClock } from '../../../support/still-clock.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 import { check } from './tree-checker.js';
 

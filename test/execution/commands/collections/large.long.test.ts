@@ -1,12 +1,12 @@
 /** Commands on large collections in a cluster: those that leave the node's thread, and scans through a failover. */
 import { expect, it, onTestFinished } from 'vitest';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import { versions } from '../../../src/store/store.js';
-import { request } from '../../redis/fixtures.js';
-import { RespConnection } from '../../redis/play.js';
-import { elementsOf } from '../../redis/replies.js';
-import { allCommands } from '../../redis/server.js';
-import { Cluster, type NodePlace, until } from '../../support/cluster.js';
+import { versions } from '../../../../src/core/store/store.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { request } from '../../../redis/fixtures.js';
+import { RespConnection } from '../../../redis/play.js';
+import { elementsOf } from '../../../redis/replies.js';
+import { allCommands } from '../../../redis/server.js';
+import { Cluster, type NodePlace, until } from '../../../support/cluster.js';
 
 const size = 20_000;
 const batches = Array.from({ length: size / 500 }, (_, n) => Array.from({ length: 500 }, (_, i) => `${500 * n + i}`));

@@ -1,16 +1,17 @@
 /** Builds the pages of a large collection from the bottom up, in a small part of the time that commands take. */
-import { Contents } from '../../../src/commands/collections/collection.js';
-import { childEntry, emptyField, entryOf } from '../../../src/commands/collections/entries.js';
+
+import { type CollectionType, noPages } from '../../../../src/core/store/collections.js';
+import type { Effect } from '../../../../src/core/store/rounds.js';
+import { Contents } from '../../../../src/execution/commands/collections/collection.js';
+import { childEntry, emptyField, entryOf } from '../../../../src/execution/commands/collections/entries.js';
 import {
   maxPageBytes,
   maxRootBytes,
   separator,
   type Tree,
   type TreeItem,
-} from '../../../src/commands/collections/tree.js';
-import { seededRandom } from '../../../src/commands/scripts/seeded.js';
-import { type CollectionType, noPages } from '../../../src/store/collections.js';
-import type { Effect } from '../../../src/store/rounds.js';
+} from '../../../../src/execution/commands/collections/tree.js';
+import { seededRandom } from '../../../../src/execution/commands/scripts/seeded.js';
 
 export interface Loaded {
   readonly type: CollectionType;

@@ -1,19 +1,19 @@
 /** Random commands of every family, several in a round, among renames, copies, expiry and requests that are undone. */
 import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
-import { denialOf } from '../../../src/commands/commands.js';
-import type { Changes, Keyspace, Source } from '../../../src/commands/keyspace.js';
-import { runRequest } from '../../../src/executor/run-request.js';
-import { Budget } from '../../../src/lua/budget.js';
-import { Access, categories } from '../../../src/protocol/needs.js';
-import { ValueType } from '../../../src/store/collections.js';
-import { logicalSize } from '../../../src/store/store.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { families } from '../../redis/generators/families.js';
-import { type Generator, key, type Words } from '../../redis/generators/generator.js';
-import { Dice } from '../../store/dice.js';
-import { testOptions } from '../../store/harness.js';
+import { ValueType } from '../../../../src/core/store/collections.js';
+import { logicalSize } from '../../../../src/core/store/store.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { denialOf } from '../../../../src/execution/commands/commands.js';
+import type { Changes, Keyspace, Source } from '../../../../src/execution/commands/keyspace.js';
+import { runRequest } from '../../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../../src/execution/lua/budget.js';
+import { Access, categories } from '../../../../src/shared/protocol/needs.js';
+import { Dice } from '../../../core/store/dice.js';
+import { testOptions } from '../../../core/store/harness.js';
+import { families } from '../../../redis/generators/families.js';
+import { type Generator, key, type Words } from '../../../redis/generators/generator.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 import { check } from './tree-checker.js';
 

@@ -2,10 +2,10 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { startQueues } from '../../redis/failover/queues.js';
-import { newestVersion } from '../../redis/server.js';
-import { Cluster } from '../../support/cluster.js';
-import { root } from '../../support/sources.js';
+import { startQueues } from '../../../redis/failover/queues.js';
+import { newestVersion } from '../../../redis/server.js';
+import { Cluster } from '../../../support/cluster.js';
+import { root } from '../../../support/sources.js';
 
 /** What each package must have been seen to do. A job that has run too early would add a feature. */
 const features = {

@@ -1,7 +1,8 @@
 /** A simulated cluster for tests of blocked clients. */
-import type { Protocol, SimClient } from '../../../src/sim/client.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import { versions } from '../../../src/store/store.js';
+
+import { versions } from '../../../../src/core/store/store.js';
+import type { Protocol, SimClient } from '../../../../src/testing/sim/client.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
 
 /** An array of strings as a simulated RESP client shows it. */
 export const array = (...texts: readonly string[]) => JSON.stringify(texts.map((text) => JSON.stringify(text)));

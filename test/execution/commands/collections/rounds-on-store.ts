@@ -1,19 +1,19 @@
 /** Requests as the leader runs them, in rounds on a real store and without a node. */
 import assert from 'node:assert/strict';
-import { freeTrash, hasTrash } from '../../../src/commands/collections/trash.js';
-import { type Changes, Keyspace, type Source } from '../../../src/commands/keyspace.js';
-import { type Limits, maxLimits } from '../../../src/commands/limits.js';
-import type { Reply } from '../../../src/commands/replies/reply.js';
-import { seededRandom } from '../../../src/commands/scripts/seeded.js';
-import { effectsOf, RoundPages } from '../../../src/executor/effects.js';
-import { type Program, runRequest } from '../../../src/executor/run-request.js';
-import { Budget } from '../../../src/lua/budget.js';
-import { trashEndKey, trashStartKey } from '../../../src/store/collections.js';
-import type { Effect } from '../../../src/store/rounds.js';
-import { EntryType, logicalSize, type Store } from '../../../src/store/store.js';
-import { Harness } from '../../store/harness.js';
-import { atVersion, roundOf } from '../../store/rounds.js';
-import { context } from '../../support/keyspace.js';
+import { trashEndKey, trashStartKey } from '../../../../src/core/store/collections.js';
+import type { Effect } from '../../../../src/core/store/rounds.js';
+import { EntryType, logicalSize, type Store } from '../../../../src/core/store/store.js';
+import { freeTrash, hasTrash } from '../../../../src/execution/commands/collections/trash.js';
+import { type Changes, Keyspace, type Source } from '../../../../src/execution/commands/keyspace.js';
+import { type Limits, maxLimits } from '../../../../src/execution/commands/limits.js';
+import type { Reply } from '../../../../src/execution/commands/replies/reply.js';
+import { seededRandom } from '../../../../src/execution/commands/scripts/seeded.js';
+import { effectsOf, RoundPages } from '../../../../src/execution/executor/effects.js';
+import { type Program, runRequest } from '../../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../../src/execution/lua/budget.js';
+import { Harness } from '../../../core/store/harness.js';
+import { atVersion, roundOf } from '../../../core/store/rounds.js';
+import { context } from '../../../support/keyspace.js';
 import { type Loaded, load } from './loader.js';
 
 export interface CallResult {

@@ -1,13 +1,20 @@
 import { describe, expect, test, vi } from 'vitest';
-import { callCommand } from '../../../src/commands/commands.js';
-import type { Changes, Keyspace } from '../../../src/commands/keyspace.js';
-import { maxLimits } from '../../../src/commands/limits.js';
-import { encodeValue } from '../../../src/commands/rdb/writer.js';
-import { encode, Failure, NestedFields, nullArray, ok, type Reply } from '../../../src/commands/replies/reply.js';
-import { Group } from '../../../src/commands/streams/group.js';
-import { u64 } from '../../../src/commands/streams/ids.js';
-import { Dice } from '../../store/dice.js';
-import { keyspaceOver, limitToShortReplies, MapSource } from '../../support/keyspace.js';
+import { callCommand } from '../../../../src/execution/commands/commands.js';
+import type { Changes, Keyspace } from '../../../../src/execution/commands/keyspace.js';
+import { maxLimits } from '../../../../src/execution/commands/limits.js';
+import { encodeValue } from '../../../../src/execution/commands/rdb/writer.js';
+import {
+  encode,
+  Failure,
+  NestedFields,
+  nullArray,
+  ok,
+  type Reply,
+} from '../../../../src/execution/commands/replies/reply.js';
+import { Group } from '../../../../src/execution/commands/streams/group.js';
+import { u64 } from '../../../../src/execution/commands/streams/ids.js';
+import { Dice } from '../../../core/store/dice.js';
+import { keyspaceOver, limitToShortReplies, MapSource } from '../../../support/keyspace.js';
 import { payloadOf } from '../rdb/samples.js';
 
 /** Runs each command as a request of its own, at a time that the test sets. */

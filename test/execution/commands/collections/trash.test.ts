@@ -1,8 +1,8 @@
 /** The leader frees the pages of dropped collections, whatever else the cluster does. */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { versions } from '../../../src/store/store.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { versions } from '../../../../src/core/store/store.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
 
 /** Each element has a page of its own. */
 const push = `RPUSH list ${Array.from({ length: 500 }, () => 'v'.repeat(260)).join(' ')}`;

@@ -3,9 +3,9 @@
  * invariant.
  */
 import assert from 'node:assert/strict';
-import type { TreeItem } from '../../../src/commands/collections/tree.js';
-import { noPages, pageKey } from '../../../src/store/collections.js';
-import { logicalSize } from '../../../src/store/store.js';
+import { noPages, pageKey } from '../../../../src/core/store/collections.js';
+import { logicalSize } from '../../../../src/core/store/store.js';
+import type { TreeItem } from '../../../../src/execution/commands/collections/tree.js';
 
 export interface Checked {
   readonly main: readonly TreeItem[];

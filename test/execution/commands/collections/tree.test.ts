@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Collection, open } from '../../../src/commands/collections/collection.js';
-import type { Tree, TreeItem } from '../../../src/commands/collections/tree.js';
-import { maxLimits } from '../../../src/commands/limits.js';
-import { seededRandom } from '../../../src/commands/scripts/seeded.js';
-import { type Program, runRequest } from '../../../src/executor/run-request.js';
-import { Budget } from '../../../src/lua/budget.js';
-import { ValueType } from '../../../src/store/collections.js';
-import { keyspaceOver, MapSource, scriptOf } from '../../support/keyspace.js';
+import { ValueType } from '../../../../src/core/store/collections.js';
+import { type Collection, open } from '../../../../src/execution/commands/collections/collection.js';
+import type { Tree, TreeItem } from '../../../../src/execution/commands/collections/tree.js';
+import { maxLimits } from '../../../../src/execution/commands/limits.js';
+import { seededRandom } from '../../../../src/execution/commands/scripts/seeded.js';
+import { type Program, runRequest } from '../../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../../src/execution/lua/budget.js';
+import { keyspaceOver, MapSource, scriptOf } from '../../../support/keyspace.js';
 import { type Checked, check } from './tree-checker.js';
 
 /** One collection, which stays when it is empty. */

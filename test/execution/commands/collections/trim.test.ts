@@ -1,21 +1,28 @@
 /** Trims that cut subtrees into the trash: against arrays, with the owner of every page checked after each round. */
 import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
-import { u32At } from '../../../src/commands/collections/entries.js';
-import type { Changes, Keyspace } from '../../../src/commands/keyspace.js';
-import { Failure } from '../../../src/commands/replies/reply.js';
-import { minId, u64 } from '../../../src/commands/streams/ids.js';
-import { packFields } from '../../../src/commands/streams/stream.js';
-import { type Part, runRequest, shortBudget } from '../../../src/executor/run-request.js';
-import { Budget } from '../../../src/lua/budget.js';
-import { noPages, pageKey, trashEndKey, trashId, trashStartKey, ValueType } from '../../../src/store/collections.js';
-import { logicalSize, type Store } from '../../../src/store/store.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { Dice } from '../../store/dice.js';
-import { testOptions } from '../../store/harness.js';
-import { scriptOf } from '../../support/keyspace.js';
-import { stillClock } from '../../support/still-clock.js';
+import {
+  noPages,
+  pageKey,
+  trashEndKey,
+  trashId,
+  trashStartKey,
+  ValueType,
+} from '../../../../src/core/store/collections.js';
+import { logicalSize, type Store } from '../../../../src/core/store/store.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { u32At } from '../../../../src/execution/commands/collections/entries.js';
+import type { Changes, Keyspace } from '../../../../src/execution/commands/keyspace.js';
+import { Failure } from '../../../../src/execution/commands/replies/reply.js';
+import { minId, u64 } from '../../../../src/execution/commands/streams/ids.js';
+import { packFields } from '../../../../src/execution/commands/streams/stream.js';
+import { type Part, runRequest, shortBudget } from '../../../../src/execution/executor/run-request.js';
+import { Budget } from '../../../../src/execution/lua/budget.js';
+import { Dice } from '../../../core/store/dice.js';
+import { testOptions } from '../../../core/store/harness.js';
+import { scriptOf } from '../../../support/keyspace.js';
+import { stillClock } from '../../../support/still-clock.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 import { check } from './tree-checker.js';
 

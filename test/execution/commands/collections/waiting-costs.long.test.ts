@@ -1,9 +1,9 @@
 /** What blocked clients cost their node, counted in calls and reads, and that the savings lose no wake-up. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Keyspace } from '../../../src/commands/keyspace.js';
-import { Reading } from '../../../src/executor/reading.js';
-import { maxWeight } from '../../../src/executor/waiting/wait.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { Keyspace } from '../../../../src/execution/commands/keyspace.js';
+import { Reading } from '../../../../src/execution/executor/reading.js';
+import { maxWeight } from '../../../../src/execution/executor/waiting/wait.js';
 import { array, type Blocked, Queues } from './queues.js';
 
 afterEach(() => vi.restoreAllMocks());

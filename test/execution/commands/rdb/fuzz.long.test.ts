@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { callCommand } from '../../../src/commands/commands.js';
-import { Failure } from '../../../src/commands/replies/reply.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { CliError } from '../../../src/terminal/report.js';
-import { Dice } from '../../store/dice.js';
-import { testOptions } from '../../store/harness.js';
+import { CliError } from '../../../../src/apps/terminal/report.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { callCommand } from '../../../../src/execution/commands/commands.js';
+import { Failure } from '../../../../src/execution/commands/replies/reply.js';
+import { Dice } from '../../../core/store/dice.js';
+import { testOptions } from '../../../core/store/harness.js';
 import { RoundsOnStore } from '../collections/rounds-on-store.js';
 import { compressed, fileOf, payloadOf, readFile, recordOf, samples } from './samples.js';
 

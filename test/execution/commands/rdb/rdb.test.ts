@@ -1,9 +1,9 @@
 /** Each encoding of RDB, and what bad files and payloads get. */
 import { describe, expect, it } from 'vitest';
-import { ok } from '../../../src/commands/replies/reply.js';
-import { runRequest, shortBudget } from '../../../src/executor/run-request.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { testOptions } from '../../store/harness.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { ok } from '../../../../src/execution/commands/replies/reply.js';
+import { runRequest, shortBudget } from '../../../../src/execution/executor/run-request.js';
+import { testOptions } from '../../../core/store/harness.js';
 import { RoundsOnStore } from '../collections/rounds-on-store.js';
 import { compressed, fileOf, payloadOf, readFile, recordOf, samples } from './samples.js';
 

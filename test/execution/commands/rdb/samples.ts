@@ -1,8 +1,8 @@
 /** Values in each encoding of RDB, spelt out by the format's rules. Those of today's servers also come from them. */
 
-import { Crc64 } from '../../../src/commands/rdb/format.js';
-import { littleEndian, rdbString } from '../../../src/commands/rdb/writer.js';
-import { rdbKeys } from '../../../src/transfer/rdb.js';
+import { rdbKeys } from '../../../../src/apps/transfer/rdb.js';
+import { Crc64 } from '../../../../src/execution/commands/rdb/format.js';
+import { littleEndian, rdbString } from '../../../../src/execution/commands/rdb/writer.js';
 
 const sealed = (text: string): string => text + new Crc64().add(Buffer.from(text, 'latin1')).bytes.toString('latin1');
 export const payloadOf = (body: string, version = 10): string => sealed(body + littleEndian(version, 2));

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { encodeRequest } from '../../../src/protocol/cluster.js';
-import { newestVersion } from '../../redis/server.js';
-import { Cluster, residentBytes, until, watchOver } from '../../support/cluster.js';
-import { root } from '../../support/sources.js';
+import { encodeRequest } from '../../../../src/shared/protocol/cluster.js';
+import { newestVersion } from '../../../redis/server.js';
+import { Cluster, residentBytes, until, watchOver } from '../../../support/cluster.js';
+import { root } from '../../../support/sources.js';
 
 const MIB = 1024 ** 2;
 const bytes = Number(process.env.CACHE_MIB ?? 205) * MIB;

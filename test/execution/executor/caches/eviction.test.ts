@@ -1,17 +1,17 @@
 /** Eviction on simulated clusters: what goes, what stays, and which writes fail. */
 
 import { describe, expect, it, vi } from 'vitest';
-import { Evictor } from '../../../src/executor/caches/evictor.js';
-import { Raft } from '../../../src/raft/raft.js';
-import { cacheGoal } from '../../../src/replica/membership/changes.js';
-import { nextLimitIn } from '../../../src/replica/settings.js';
-import type { SimClient } from '../../../src/sim/client.js';
-import { type SimCluster, simulate } from '../../../src/sim/sim.js';
-import { isRound } from '../../../src/store/rounds.js';
-import type { StoreOptions } from '../../../src/store/store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { inCluster, tapped } from '../../client/coordination/support.js';
-import { fake } from '../../support/fake.js';
+import { Raft } from '../../../../src/core/raft/raft.js';
+import { cacheGoal } from '../../../../src/core/replica/membership/changes.js';
+import { nextLimitIn } from '../../../../src/core/replica/settings.js';
+import { isRound } from '../../../../src/core/store/rounds.js';
+import type { StoreOptions } from '../../../../src/core/store/store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { Evictor } from '../../../../src/execution/executor/caches/evictor.js';
+import type { SimClient } from '../../../../src/testing/sim/client.js';
+import { type SimCluster, simulate } from '../../../../src/testing/sim/sim.js';
+import { inCluster, tapped } from '../../../client/coordination/support.js';
+import { fake } from '../../../support/fake.js';
 
 const MIB = 1024 ** 2;
 const value = 'v'.repeat(950);

@@ -3,11 +3,11 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { startTestServer } from '../../../dist/test-server/test-server.js';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import { RespConnection } from '../../redis/play.js';
-import { Cluster, freePort, NodePlace, runProgram, until } from '../../support/cluster.js';
-import { read, root } from '../../support/sources.js';
+import { startTestServer } from '../../../../dist/testing/test-server/test-server.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
+import { RespConnection } from '../../../redis/play.js';
+import { Cluster, freePort, NodePlace, runProgram, until } from '../../../support/cluster.js';
+import { read, root } from '../../../support/sources.js';
 
 const run = promisify(execFile);
 type At = { readonly address: string };

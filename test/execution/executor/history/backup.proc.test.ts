@@ -1,7 +1,7 @@
 /** History in a backup, across a restore, and not in an export. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../../support/cluster.js';
+import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../../../support/cluster.js';
 
 it('a restore keeps the history, and refuses to read the revisions that it has lost', async () => {
   const folder = temporaryDirectory();

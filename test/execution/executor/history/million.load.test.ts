@@ -1,7 +1,7 @@
 /** Large histories on three real nodes: pages among a million versions, and a revert and a flush of 100,000 keys. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { Cluster } from '../../support/cluster.js';
+import { Cluster } from '../../../support/cluster.js';
 
 const batchKeys = 5_000;
 

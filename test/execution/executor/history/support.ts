@@ -1,11 +1,11 @@
 /** A simulated cluster with a declared prefix. Node 3 runs the plain TypeScript store. */
 import { expect } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { Failure, type RespValue, respValue } from '../../../src/protocol/resp-client.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { type Command, RawClient } from '../../server/clients/raw-client.js';
-import { change, keepPipelinesWhole } from '../../support/sim-clusters.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import { Failure, type RespValue, respValue } from '../../../../src/shared/protocol/resp-client.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { type Command, RawClient } from '../../../node/server/clients/raw-client.js';
+import { change, keepPipelinesWhole } from '../../../support/sim-clusters.js';
 
 export type Value = string | null | [string];
 export interface Change {

@@ -1,14 +1,14 @@
 /** Random commands give the same replies and the same state inside a transaction as outside it. */
 import { expect, it } from 'vitest';
-import { quote } from '../../../src/base/quote.js';
-import { commandNamed, subcommandNamed } from '../../../src/commands/table/lookup.js';
-import { redisLineCommands, worksInTransaction } from '../../../src/protocol/line-commands.js';
-import { redisCommands } from '../../../src/protocol/redis-commands.js';
-import { type Argument, argumentsIn } from '../../../src/protocol/redis-usage.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import { families } from '../../redis/generators/families.js';
-import { dataCommand } from '../../redis/random-requests.js';
-import { Dice } from '../../store/dice.js';
+import { commandNamed, subcommandNamed } from '../../../../src/execution/commands/table/lookup.js';
+import { quote } from '../../../../src/shared/base/quote.js';
+import { redisLineCommands, worksInTransaction } from '../../../../src/shared/protocol/line-commands.js';
+import { redisCommands } from '../../../../src/shared/protocol/redis-commands.js';
+import { type Argument, argumentsIn } from '../../../../src/shared/protocol/redis-usage.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { Dice } from '../../../core/store/dice.js';
+import { families } from '../../../redis/generators/families.js';
+import { dataCommand } from '../../../redis/random-requests.js';
 import { type Pipeline, pipelineOn } from './support.js';
 
 type Args = readonly string[];

@@ -1,7 +1,7 @@
 /** COMMIT … WITH, on a simulated cluster. */
 import { expect, it } from 'vitest';
-import { maxFinalWrites } from '../../../src/protocol/final-writes.js';
-import { RawClient } from '../../server/clients/raw-client.js';
+import { maxFinalWrites } from '../../../../src/shared/protocol/final-writes.js';
+import { RawClient } from '../../../node/server/clients/raw-client.js';
 import { start, withWrites } from './support.js';
 
 it('final writes run after the other writes, and cause no conflict', async () => {

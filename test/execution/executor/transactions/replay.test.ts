@@ -1,6 +1,6 @@
 /** The replay runs later than the transaction's commands, and must still agree with what the client saw. */
 import { expect, it } from 'vitest';
-import { RawClient } from '../../server/clients/raw-client.js';
+import { RawClient } from '../../../node/server/clients/raw-client.js';
 import { type Pipeline, start, withWrites } from './support.js';
 
 async function dateOn(send: Pipeline): Promise<number> {

@@ -1,4 +1,4 @@
-import type { SimClient } from '../../../src/sim/client.js';
+import type { SimClient } from '../../../../src/testing/sim/client.js';
 import { Queues } from '../../commands/collections/queues.js';
 
 /** Sends lines as one pipeline, and resolves with their replies. */

@@ -1,12 +1,12 @@
 /** Collections between BEGIN and COMMIT, on a simulated cluster. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Dispatcher } from '../../../src/executor/dispatcher.js';
-import { FieldExpiry } from '../../../src/executor/fields/expiry.js';
-import { endedFailure } from '../../../src/executor/long/run-failure.js';
-import { scriptTask } from '../../../src/executor/long/task.js';
-import type { Node } from '../../../src/server/node.js';
-import { maxArgs } from '../../../src/store/packed-args.js';
-import { RawClient } from '../../server/clients/raw-client.js';
+import { maxArgs } from '../../../../src/core/store/packed-args.js';
+import { Dispatcher } from '../../../../src/execution/executor/dispatcher.js';
+import { FieldExpiry } from '../../../../src/execution/executor/fields/expiry.js';
+import { endedFailure } from '../../../../src/execution/executor/long/run-failure.js';
+import { scriptTask } from '../../../../src/execution/executor/long/task.js';
+import type { Node } from '../../../../src/node/server/node.js';
+import { RawClient } from '../../../node/server/clients/raw-client.js';
 import { start } from './support.js';
 
 const MIB = 1024 ** 2;

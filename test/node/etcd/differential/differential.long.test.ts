@@ -1,8 +1,8 @@
 /** Our nodes beside a real etcd 3.5. docs/guides/etcd.md lists the differences, which these tests avoid or map. */
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { shell } from '../../deploy/programs.js';
-import { hangMs, until } from '../../support/cluster.js';
-import { sized } from '../../support/size.js';
+import { hangMs, until } from '../../../support/cluster.js';
+import { sized } from '../../../support/size.js';
+import { shell } from '../../../system/deploy/programs.js';
 import { type Call, type Message, replyOf, Stream } from '../support/client.js';
 import { installed } from '../support/programs.js';
 import { change, everyKey, Pair, revisionOf } from './pair.js';

@@ -1,5 +1,5 @@
 /** Random requests, valid and invalid, on few keys so that they meet. */
-import { SeededRandom } from '../../../src/sim/random.js';
+import { SeededRandom } from '../../../../src/testing/sim/random.js';
 import type { Call, Message } from '../support/client.js';
 import { change, everyKey, type Pair } from './pair.js';
 import type { Variable } from './side.js';

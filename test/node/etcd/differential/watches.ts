@@ -1,6 +1,6 @@
 /** One watch stream to each side. */
 import { expect } from 'vitest';
-import { hangMs } from '../../support/cluster.js';
+import { hangMs } from '../../../support/cluster.js';
 import type { Message, Stream } from '../support/client.js';
 import { everyKey, type Pair, revisionOf } from './pair.js';
 import { describeRequest, type Side } from './side.js';

@@ -1,7 +1,7 @@
 /** The npm package `etcd3`. */
 import type { EventEmitter } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
-import { hangMs, until } from '../../support/cluster.js';
+import { hangMs, until } from '../../../support/cluster.js';
 import { throughFaults } from '../support/members.js';
 import { loadPackage } from '../support/programs.js';
 import { workplace } from '../support/workplace.js';

@@ -1,6 +1,6 @@
 /** etcdctl 3.5. */
 import { expect, it, onTestFinished } from 'vitest';
-import { shell } from '../../deploy/programs.js';
+import { shell } from '../../../system/deploy/programs.js';
 import { example } from '../support/guide.js';
 import { addressesOf, startEtcd, throughFaults } from '../support/members.js';
 import { background, whileRunning } from '../support/programs.js';

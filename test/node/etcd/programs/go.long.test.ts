@@ -16,7 +16,7 @@ it("runs the guide's program", async () => {
 
 it('keeps the promises of mutex, election, STM, watch and session through faults', async () => {
   const { members, addresses, cwd, runUntilDone } = await workplace();
-  const recipes = background([compileGo('test/etcd/programs/recipes.go', cwd), ...addresses], cwd);
+  const recipes = background([compileGo('test/node/etcd/programs/recipes.go', cwd), ...addresses], cwd);
   await throughFaults(members, async () => {
     const seen = recipes.stdout.length;
     for (const name of ['mutex', 'election', 'stm', 'watch'])

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../../support/cluster.js';
+import { freePort } from '../../../support/cluster.js';
 import { example } from '../support/guide.js';
 import { throughFaults } from '../support/members.js';
 import { background, installed, whileRunning } from '../support/programs.js';

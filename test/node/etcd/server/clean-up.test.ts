@@ -1,7 +1,7 @@
 /** What watchers, calls and leases give back when they end. */
 import { expect, it } from 'vitest';
-import { Lease } from '../../../src/server/clients/memory/pool.js';
-import { servicesOf } from '../../../tools/sim/workloads/etcd/client.js';
+import { Lease } from '../../../../src/node/server/clients/memory/pool.js';
+import { servicesOf } from '../../../../tools/sim/workloads/etcd/client.js';
 import { all, numbered, scene } from './scene.js';
 
 it('gives the places of watchers that have ended to new ones', async () => {

@@ -2,7 +2,12 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type SecureClientSessionOptions } from 'node:http2';
 import { onTestFinished } from 'vitest';
-import { decodeResponse, encodeRequest, methodNamed, type Response } from '../../../tools/sim/workloads/etcd/client.js';
+import {
+  decodeResponse,
+  encodeRequest,
+  methodNamed,
+  type Response,
+} from '../../../../tools/sim/workloads/etcd/client.js';
 
 export function frameOf(message: Uint8Array, flag = 0, length = message.length): Buffer {
   const prefix = Buffer.from([flag, 0, 0, 0, 0]);

@@ -7,9 +7,9 @@ import {
   historyMark,
   KEY_HEAD_BYTES,
   spaceOf,
-} from '../../../src/store/history.js';
-import type { Response } from '../../../tools/sim/workloads/etcd/client.js';
-import { change } from '../../support/sim-clusters.js';
+} from '../../../../src/core/store/history.js';
+import type { Response } from '../../../../tools/sim/workloads/etcd/client.js';
+import { change } from '../../../support/sim-clusters.js';
 import { all, keysOf, numbered, scene } from './scene.js';
 
 it('ends a lease at its deadline, with the keys that no other write has detached', async () => {

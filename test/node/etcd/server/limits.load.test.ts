@@ -5,10 +5,10 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { MIB } from '../../../src/base/sizes.js';
-import { types } from '../../../src/etcd/messages.js';
-import { Cluster, freePort, hangMs, runProgram, until } from '../../support/cluster.js';
-import { root } from '../../support/sources.js';
+import { types } from '../../../../src/node/etcd/messages.js';
+import { MIB } from '../../../../src/shared/base/sizes.js';
+import { Cluster, freePort, hangMs, runProgram, until } from '../../../support/cluster.js';
+import { root } from '../../../support/sources.js';
 import { GrpcClient, read, requestFrame } from './grpc-client.js';
 
 const memoryMiB = 1_024;

@@ -1,9 +1,9 @@
 /** A simulated cluster with a history of `h/`, and clients of etcd's API. Node 3 runs the plain TypeScript store. */
-import type { NodeOptions } from '../../../src/config/options.js';
-import type { Status } from '../../../src/etcd/errors.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import { EtcdClient, type Response } from '../../../tools/sim/workloads/etcd/client.js';
-import { scene as historyScene } from '../../executor/history/support.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import type { Status } from '../../../../src/node/etcd/errors.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import { EtcdClient, type Response } from '../../../../tools/sim/workloads/etcd/client.js';
+import { scene as historyScene } from '../../../execution/executor/history/support.js';
 
 export const all = { key: 'h/', range_end: 'h0' };
 export const put = (key: string, value = 'v', rest = {}) => ({ request_put: { key, value, ...rest } });

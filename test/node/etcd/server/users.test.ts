@@ -1,6 +1,6 @@
 /** Logins and permissions on etcd's port. */
 import { expect, it } from 'vitest';
-import { tokenMs } from '../../../src/etcd/limits.js';
+import { tokenMs } from '../../../../src/node/etcd/limits.js';
 import { all, get, put, scene } from './scene.js';
 
 const denied = { code: 7, message: 'etcdserver: permission denied' };

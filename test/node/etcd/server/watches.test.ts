@@ -1,9 +1,9 @@
 /** Watches: slow clients, large revisions, many watchers, and changes of the cluster. */
 import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { MIB } from '../../../src/base/sizes.js';
-import { contains } from '../../../src/commands/etcd/requests.js';
-import { RangeIndex } from '../../../src/etcd/watch/range-index.js';
+import { contains } from '../../../../src/execution/commands/etcd/requests.js';
+import { RangeIndex } from '../../../../src/node/etcd/watch/range-index.js';
+import { MIB } from '../../../../src/shared/base/sizes.js';
 import { all, numbered, put, scene } from './scene.js';
 
 it('makes events of the writes and expiries of the other protocols, but not of collections', async () => {

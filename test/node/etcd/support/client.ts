@@ -1,7 +1,7 @@
 /** A client of etcd's API that shares no code with the server: grpc-js with etcd's .proto files, and plain HTTP. */
 import { EventEmitter, once } from 'node:events';
 import { join } from 'node:path';
-import { hangMs } from '../../support/cluster.js';
+import { hangMs } from '../../../support/cluster.js';
 import { loadPackage, packagesDirectory } from './programs.js';
 
 /** A message as in the JSON gateway: bytes are Base64, and 64-bit integers are decimal strings. */

@@ -1,5 +1,5 @@
 /** The examples of docs/guides/etcd.md. */
-import { read } from '../../support/sources.js';
+import { read } from '../../../support/sources.js';
 
 /** The block in a language under a heading, with these addresses in place of the guide's three. */
 export function example(heading: string, language: string, addresses: readonly string[]): string {

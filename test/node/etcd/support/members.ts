@@ -3,7 +3,6 @@
  * shows that they expect nothing that etcd does not do.
  */
 import { join } from 'node:path';
-import { Process } from '../../deploy/programs.js';
 import {
   Cluster,
   freePort,
@@ -12,7 +11,8 @@ import {
   runProgram,
   temporaryDirectory,
   until,
-} from '../../support/cluster.js';
+} from '../../../support/cluster.js';
+import { Process } from '../../../system/deploy/programs.js';
 import { flagsOf, installed } from './programs.js';
 
 export const isControl = process.env.ETCD_CONTROL === '1';

@@ -3,25 +3,25 @@ import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { Process } from '../../deploy/programs.js';
-import { hangMs, until } from '../../support/cluster.js';
-import { root } from '../../support/sources.js';
+import { hangMs, until } from '../../../support/cluster.js';
+import { root } from '../../../support/sources.js';
+import { Process } from '../../../system/deploy/programs.js';
 
 const outputOf = (command: string, ...args: string[]): string =>
   execFileSync(command, args, { cwd: root, encoding: 'utf8', stdio: 'pipe', maxBuffer: 2 ** 26 }).trim();
 
 /** Installs a part if it is missing. Returns the directory of its programs. */
 export const installed = (part: 'etcd' | 'patroni' | 'traefik' | 'kubernetes'): string =>
-  join(outputOf(join(root, 'test/etcd/install'), part), 'usr/bin');
+  join(outputOf(join(root, 'test/node/etcd/install'), part), 'usr/bin');
 
 /** Compiles a program of one file with etcd's Go client. Returns the path of the result, which is in `directory`. */
 export function compileGo(source: string, directory: string): string {
   const program = join(directory, 'program');
-  outputOf(join(root, 'test/etcd/build-go'), source, program);
+  outputOf(join(root, 'test/node/etcd/build-go'), source, program);
   return program;
 }
 
-export const packagesDirectory = join(root, 'test/bench/etcd');
+export const packagesDirectory = join(root, 'test/apps/bench/etcd');
 
 /** Loads `etcd3` or one of its dependencies. `T` declares the part that the caller uses. */
 export function loadPackage<T>(name: string): T {

@@ -1,8 +1,8 @@
 /** What each test of a real program begins with. */
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { installProgram, pathWith, shell } from '../../deploy/programs.js';
-import { freePort, hangMs, NodePlace, removeDirectory, temporaryDirectory, until } from '../../support/cluster.js';
+import { freePort, hangMs, NodePlace, removeDirectory, temporaryDirectory, until } from '../../../support/cluster.js';
+import { installProgram, pathWith, shell } from '../../../system/deploy/programs.js';
 import { addressesOf, startMembers } from './members.js';
 import { flagsOf, installed } from './programs.js';
 

@@ -1,7 +1,7 @@
 /** Requests wait for memory before they execute, and only a client's own stall loses its reply. */
 import { expect, it } from 'vitest';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
 
 const MIB = 1024 ** 2;
 const resp = (...lines: string[]): string => lines.map((line) => respRequest(line.split(' '))).join('');

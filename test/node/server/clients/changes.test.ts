@@ -1,9 +1,9 @@
 /** CHANGES in a simulated cluster: waits beside timeouts, lagging and cut-off nodes, snapshots and permissions. */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import type { SimClient } from '../../../src/sim/client.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import type { SimClient } from '../../../../src/testing/sim/client.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
 
 async function started(options: Partial<NodeOptions> = {}) {
   const cluster = new SimCluster('changes', ['wasm', 'wasm', 'wasm'], {

@@ -1,8 +1,8 @@
 /** Connections that the node ends: those that do not log in, and those that another client kills. */
 import { describe, expect, it } from 'vitest';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import type { SimClient } from '../../../src/sim/client.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
+import type { SimClient } from '../../../../src/testing/sim/client.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
 
 async function started(cluster: SimCluster): Promise<SimClient> {
   cluster.startAll();

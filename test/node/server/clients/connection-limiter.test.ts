@@ -1,7 +1,7 @@
 /** The log messages about clients that a node has turned away. */
 import { expect, it } from 'vitest';
-import { ConnectionLimiter } from '../../../src/server/clients/connection-limiter.js';
-import { three } from '../../support/sim-clusters.js';
+import { ConnectionLimiter } from '../../../../src/node/server/clients/connection-limiter.js';
+import { three } from '../../../support/sim-clusters.js';
 
 it('thousands of rejected clients are summarized in one log line, at most every ten minutes', () => {
   const lines: string[] = [];

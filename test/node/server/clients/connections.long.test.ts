@@ -1,16 +1,16 @@
 /** The bound on replies that clients do not read. The sockets only count the bytes that they get. */
 
 import { describe, expect, it } from 'vitest';
-import { maxLimits } from '../../../src/commands/limits.js';
-import type { Socket, SocketHandlers, Tls } from '../../../src/env/env.js';
-import { realSecrets } from '../../../src/env/real-secrets.js';
-import { ReadBarrier } from '../../../src/replica/read-barrier.js';
-import type { Replica } from '../../../src/replica/replica.js';
-import { Users } from '../../../src/replica/users/users.js';
-import { Connections } from '../../../src/server/clients/connections.js';
-import { JsStore } from '../../../src/store/twin/js-store.js';
-import { Harness, testOptions } from '../../store/harness.js';
-import { fake } from '../../support/fake.js';
+import { ReadBarrier } from '../../../../src/core/replica/read-barrier.js';
+import type { Replica } from '../../../../src/core/replica/replica.js';
+import { Users } from '../../../../src/core/replica/users/users.js';
+import { JsStore } from '../../../../src/core/store/twin/js-store.js';
+import { maxLimits } from '../../../../src/execution/commands/limits.js';
+import { Connections } from '../../../../src/node/server/clients/connections.js';
+import type { Socket, SocketHandlers, Tls } from '../../../../src/shared/env/env.js';
+import { realSecrets } from '../../../../src/shared/env/real-secrets.js';
+import { Harness, testOptions } from '../../../core/store/harness.js';
+import { fake } from '../../../support/fake.js';
 
 const mebibyte = 1_048_576;
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import type { SimClient } from '../../../src/sim/client.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { agreed, told } from '../../support/snapshots.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import type { SimClient } from '../../../../src/testing/sim/client.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { agreed, told } from '../../../support/snapshots.js';
 
 /** Replies that leave the outcome open, or say that the node could do nothing: the client sends the line again. */
 const undecided = /^(UNKNOWN |ERR (no-leader|timeout|stopping|busy|lost) )/;

@@ -1,10 +1,10 @@
 /** The reads that the kernel answers in place of the executor, which is their reference: it runs all of an EXEC. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Dispatcher } from '../../../src/executor/dispatcher.js';
-import type { StoreOptions } from '../../../src/store/store.js';
-import { WasmStore } from '../../../src/store/wasm-store.js';
-import { Queues } from '../../commands/collections/queues.js';
-import { spillAll } from '../../store/harness.js';
+import type { StoreOptions } from '../../../../src/core/store/store.js';
+import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { Dispatcher } from '../../../../src/execution/executor/dispatcher.js';
+import { spillAll } from '../../../core/store/harness.js';
+import { Queues } from '../../../execution/commands/collections/queues.js';
 import { type Command, RawClient } from './raw-client.js';
 
 const times = <T>(length: number, make: (n: number) => T): T[] => Array.from({ length }, (_, n) => make(n));

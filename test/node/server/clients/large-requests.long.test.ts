@@ -1,8 +1,8 @@
 /** Requests and queues of MULTI that are too large for the kernel. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { scriptTask } from '../../../src/executor/long/task.js';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import { Queues } from '../../commands/collections/queues.js';
+import { scriptTask } from '../../../../src/execution/executor/long/task.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
+import { Queues } from '../../../execution/commands/collections/queues.js';
 
 const MIB = 1024 ** 2;
 const text = (mib: number): string => 'v'.repeat(mib * MIB);

@@ -1,11 +1,11 @@
 /** Replies and messages that are too long for the node's own thread. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Crc64 } from '../../../src/commands/rdb/format.js';
-import { ChunkWriter, encodeInChunks } from '../../../src/commands/replies/chunks.js';
-import * as replies from '../../../src/commands/replies/reply.js';
-import { scriptTask } from '../../../src/executor/long/task.js';
-import { respRequest, respValue } from '../../../src/protocol/resp-client.js';
-import { Queues } from '../../commands/collections/queues.js';
+import { Crc64 } from '../../../../src/execution/commands/rdb/format.js';
+import { ChunkWriter, encodeInChunks } from '../../../../src/execution/commands/replies/chunks.js';
+import * as replies from '../../../../src/execution/commands/replies/reply.js';
+import { scriptTask } from '../../../../src/execution/executor/long/task.js';
+import { respRequest, respValue } from '../../../../src/shared/protocol/resp-client.js';
+import { Queues } from '../../../execution/commands/collections/queues.js';
 
 const MIB = 1024 ** 2;
 const element = 'v'.repeat(MIB / 2);

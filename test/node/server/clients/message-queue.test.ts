@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import type { Connection } from '../../../src/server/clients/connection.js';
-import { Pool } from '../../../src/server/clients/memory/pool.js';
-import { MessageQueue } from '../../../src/server/clients/message-queue.js';
-import { fake } from '../../support/fake.js';
+import type { Connection } from '../../../../src/node/server/clients/connection.js';
+import { Pool } from '../../../../src/node/server/clients/memory/pool.js';
+import { MessageQueue } from '../../../../src/node/server/clients/message-queue.js';
+import { fake } from '../../../support/fake.js';
 
 it('the message queue writes to many subscribers in slices, and publishers wait until it has finished', async () => {
   const deferred: (() => void)[] = [];

@@ -1,7 +1,7 @@
 /** The options of CLIENT TRACKING, CLIENT REPLY, and the errors of each command. */
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { FieldExpiry } from '../../../src/executor/fields/expiry.js';
-import { Queues } from '../../commands/collections/queues.js';
+import { FieldExpiry } from '../../../../src/execution/executor/fields/expiry.js';
+import { Queues } from '../../../execution/commands/collections/queues.js';
 import { RawClient } from './raw-client.js';
 
 let cluster: Queues;

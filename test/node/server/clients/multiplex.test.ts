@@ -1,10 +1,10 @@
 /** A node's end of a shared socket, with frames that are written by hand. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { nodeUri } from '../../../src/protocol/certificate-names.js';
-import { maxVirtualConnections, windowBytes } from '../../../src/protocol/connections/multiplex.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { nodeUri } from '../../../../src/shared/protocol/certificate-names.js';
+import { maxVirtualConnections, windowBytes } from '../../../../src/shared/protocol/connections/multiplex.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
 
 const MIB = 1024 ** 2;
 const frame = (id: number, input: string, more = ''): string => `${id} ${input.length}${more}\n${input}`;

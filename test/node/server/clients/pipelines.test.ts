@@ -1,9 +1,9 @@
 /** Clients that write a whole pipeline before they read, as the blocking ones of Python, Ruby and PHP do. */
 import { describe, expect, it } from 'vitest';
-import type { Socket } from '../../../src/env/env.js';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import { told } from '../../support/snapshots.js';
+import type { Socket } from '../../../../src/shared/env/env.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { told } from '../../../support/snapshots.js';
 
 const mebibyte = 1_048_576;
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Lease, maxBlockedMs, maxStallMs, Pool, tickMs } from '../../../src/server/clients/memory/pool.js';
+import { Lease, maxBlockedMs, maxStallMs, Pool, tickMs } from '../../../../src/node/server/clients/memory/pool.js';
 
 function newPool(limitBytes: number) {
   const deferred: (() => void)[] = [];

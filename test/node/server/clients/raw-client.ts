@@ -1,6 +1,6 @@
 /** A simulated client of RESP that sends each pipeline in one piece, and shows the bytes of the replies. */
-import type { SimCluster } from '../../../src/sim/cluster.js';
-import { ReplyReader } from '../../redis/replies.js';
+import type { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { ReplyReader } from '../../../redis/replies.js';
 
 /** Latin-1 arguments, as an array or as one line. */
 export type Command = string | readonly string[];

@@ -1,10 +1,10 @@
 /** `--read`: what a read waits for. */
 import { describe, expect, it } from 'vitest';
-import type { NodeObserver } from '../../../src/config/observer.js';
-import type { ReadMode } from '../../../src/config/options.js';
-import type { Message } from '../../../src/raft/types.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { idleObserver } from '../../support/observer.js';
+import type { NodeObserver } from '../../../../src/core/config/observer.js';
+import type { ReadMode } from '../../../../src/core/config/options.js';
+import type { Message } from '../../../../src/core/raft/types.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { idleObserver } from '../../../support/observer.js';
 
 async function three(
   seed: string,

@@ -1,9 +1,9 @@
 /** The Redis commands on the line protocol, on the nodes of a simulated cluster. */
 import { beforeAll, expect, it } from 'vitest';
-import { redisLineCommands } from '../../../src/protocol/line-commands.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import { versions } from '../../../src/store/store.js';
-import { all } from '../../support/snapshots.js';
+import { versions } from '../../../../src/core/store/store.js';
+import { redisLineCommands } from '../../../../src/shared/protocol/line-commands.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { all } from '../../../support/snapshots.js';
 
 const cluster = new SimCluster('one language', ['wasm', 'wasm', 'js']);
 const send = (id: number, ...lines: readonly string[]) => all(cluster, cluster.client(cluster.node(id)), lines);

@@ -1,7 +1,7 @@
 /** `--request-timeout` is one limit, which counts from the arrival of a command, whatever the command waits for. */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
 
 /** How long after the limit a reply may arrive: one tick of the node, plus the network delay. */
 const late = 120;

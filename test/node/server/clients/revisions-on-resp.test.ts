@@ -1,7 +1,7 @@
 /** ENTRY, RANGE and ATOMIC from a Redis client, against the line protocol's replies. */
 import { expect, it } from 'vitest';
-import { type RespValue, respValue } from '../../../src/protocol/resp-client.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
+import { type RespValue, respValue } from '../../../../src/shared/protocol/resp-client.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
 import { RawClient } from './raw-client.js';
 
 async function scene() {

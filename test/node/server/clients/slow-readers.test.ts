@@ -1,8 +1,8 @@
 /** A client that reads slowly, or has died, neither delays other clients nor takes their elements. */
 import { expect, it, vi } from 'vitest';
-import { scriptTask } from '../../../src/executor/long/task.js';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import { Queues } from '../../commands/collections/queues.js';
+import { scriptTask } from '../../../../src/execution/executor/long/task.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
+import { Queues } from '../../../execution/commands/collections/queues.js';
 
 const MIB = 1024 ** 2;
 const element = 'v'.repeat(MIB / 2);

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import type { Connection } from '../../../src/server/clients/connection.js';
-import { Pool } from '../../../src/server/clients/memory/pool.js';
-import { Throttle } from '../../../src/server/clients/throttle.js';
-import { fake } from '../../support/fake.js';
+import type { Connection } from '../../../../src/node/server/clients/connection.js';
+import { Pool } from '../../../../src/node/server/clients/memory/pool.js';
+import { Throttle } from '../../../../src/node/server/clients/throttle.js';
+import { fake } from '../../../support/fake.js';
 
 const newPool = () =>
   new Pool(

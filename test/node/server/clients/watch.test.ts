@@ -1,6 +1,6 @@
 /** WATCH of an absent key, which is created and deleted again before EXEC. */
 import { expect, it } from 'vitest';
-import { Queues } from '../../commands/collections/queues.js';
+import { Queues } from '../../../execution/commands/collections/queues.js';
 import { type Command, RawClient } from './raw-client.js';
 
 const [conflict, committed] = ['*-1\r\n', '*1\r\n:0\r\n'];

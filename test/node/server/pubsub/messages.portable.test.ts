@@ -1,7 +1,7 @@
 /** Many messages at once, between the nodes of a simulated cluster. Its time counts round trips, not work. */
 import { beforeAll, expect, it } from 'vitest';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import { all } from '../../support/snapshots.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { all } from '../../../support/snapshots.js';
 
 const cluster = new SimCluster('messages', ['wasm', 'wasm', 'wasm']);
 const connect = (id: number) => cluster.client(cluster.node(id), 'resp');

@@ -1,9 +1,9 @@
 /** Messages for a node whose link is down: they arrive once and in order, or its subscribers are disconnected. */
 import { expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { listen } from '../../support/listener.js';
-import { all } from '../../support/snapshots.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { listen } from '../../../support/listener.js';
+import { all } from '../../../support/snapshots.js';
 
 async function started(seed: string, options: Partial<NodeOptions> = {}) {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], options);

@@ -1,7 +1,7 @@
 /** Which rules open the administrative requests of a cluster, through the real commands. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, removeDirectory, runProgram, temporaryDirectory } from '../../support/cluster.js';
+import { Cluster, removeDirectory, runProgram, temporaryDirectory } from '../../../support/cluster.js';
 
 const directory = temporaryDirectory();
 let cluster: Cluster;

@@ -4,9 +4,9 @@
  * table.
  */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { commands } from '../../../src/protocol/commands.js';
-import { redisCommands } from '../../../src/protocol/redis-commands.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
+import { commands } from '../../../../src/shared/protocol/commands.js';
+import { redisCommands } from '../../../../src/shared/protocol/redis-commands.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
 
 /** The users by the letters in the tables below. `A` may do everything, and stands in no row. */
 const users = {

@@ -1,11 +1,11 @@
 /** Rules for single commands and exact names. The cases for each path are generated from the command tables. */
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { atomicClauses, commands } from '../../../src/protocol/commands.js';
-import { redisLineCommands } from '../../../src/protocol/line-commands.js';
-import { formatUsers, newUser, permissionsOf, type User } from '../../../src/replica/users/record.js';
-import { applyRules, describeUser } from '../../../src/replica/users/rules.js';
-import { sampleCommands } from '../../support/sample-commands.js';
+import { formatUsers, newUser, permissionsOf, type User } from '../../../../src/core/replica/users/record.js';
+import { applyRules, describeUser } from '../../../../src/core/replica/users/rules.js';
+import { atomicClauses, commands } from '../../../../src/shared/protocol/commands.js';
+import { redisLineCommands } from '../../../../src/shared/protocol/line-commands.js';
+import { sampleCommands } from '../../../support/sample-commands.js';
 import { clusterWithUsers } from './support.js';
 
 const denial = /NOPERM |ERR denied|can't run this command/;

@@ -1,6 +1,6 @@
 /** ACL LOG, and the line that a denial leaves in the node's log. */
 import { beforeAll, beforeEach, expect, it } from 'vitest';
-import { localLogin } from '../../support/local-admin.js';
+import { localLogin } from '../../../support/local-admin.js';
 import { clusterWithUsers } from './support.js';
 
 let users: Awaited<ReturnType<typeof clusterWithUsers>>;

@@ -1,12 +1,12 @@
 /** Checks of passwords: two at a time, shared by equal logins, and round-robin between users and addresses. */
 
 import { expect, it } from 'vitest';
-import type { Secrets } from '../../../src/env/env.js';
-import { realSecrets } from '../../../src/env/real-secrets.js';
-import { newUser, type User } from '../../../src/replica/users/record.js';
-import { digestOf, secretOf } from '../../../src/replica/users/secrets.js';
-import { Logins } from '../../../src/server/users/logins.js';
-import { fake } from '../../support/fake.js';
+import { newUser, type User } from '../../../../src/core/replica/users/record.js';
+import { digestOf, secretOf } from '../../../../src/core/replica/users/secrets.js';
+import { Logins } from '../../../../src/node/server/users/logins.js';
+import type { Secrets } from '../../../../src/shared/env/env.js';
+import { realSecrets } from '../../../../src/shared/env/real-secrets.js';
+import { fake } from '../../../support/fake.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const random = { bytes: (n: number) => new Uint8Array(n).fill(7), float: () => 0 };

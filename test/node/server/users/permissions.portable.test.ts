@@ -1,17 +1,17 @@
 /** What one user must not do to another: delete all keys, use its sessions, or run half of a script. */
 import { scryptSync } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { realNetwork } from '../../../src/env/real-network.js';
-import { realSecrets } from '../../../src/env/real-secrets.js';
-import { categories, EVERY_CATEGORY } from '../../../src/protocol/needs.js';
-import { argsOf, denialOfResp, type Permissions, Refusal } from '../../../src/protocol/permissions.js';
-import { redisCommands } from '../../../src/protocol/redis-commands.js';
-import { newUser, permissionsOf } from '../../../src/replica/users/record.js';
-import { isSecret, matchesPassword } from '../../../src/replica/users/secrets.js';
-import type { SimClient } from '../../../src/sim/client.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import type { Protocol } from '../../../src/store/store.js';
-import { localLogin } from '../../support/local-admin.js';
+import { newUser, permissionsOf } from '../../../../src/core/replica/users/record.js';
+import { isSecret, matchesPassword } from '../../../../src/core/replica/users/secrets.js';
+import type { Protocol } from '../../../../src/core/store/store.js';
+import { realNetwork } from '../../../../src/shared/env/real-network.js';
+import { realSecrets } from '../../../../src/shared/env/real-secrets.js';
+import { categories, EVERY_CATEGORY } from '../../../../src/shared/protocol/needs.js';
+import { argsOf, denialOfResp, type Permissions, Refusal } from '../../../../src/shared/protocol/permissions.js';
+import { redisCommands } from '../../../../src/shared/protocol/redis-commands.js';
+import type { SimClient } from '../../../../src/testing/sim/client.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import { localLogin } from '../../../support/local-admin.js';
 
 const noKey = 'ERR NOPERM this user has no permissions to access one of the keys used as arguments';
 

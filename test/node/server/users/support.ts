@@ -1,8 +1,8 @@
 /** A simulated cluster of three nodes, and clients of a user whose rules a test chooses. */
 import { expect } from 'vitest';
-import type { SimClient } from '../../../src/sim/client.js';
-import { SimCluster } from '../../../src/sim/cluster.js';
-import type { Protocol } from '../../../src/store/store.js';
+import type { Protocol } from '../../../../src/core/store/store.js';
+import type { SimClient } from '../../../../src/testing/sim/client.js';
+import { SimCluster } from '../../../../src/testing/sim/cluster.js';
 
 /** Clients connect to a follower. */
 export async function clusterWithUsers() {

@@ -1,12 +1,12 @@
 /** Users, their passwords and permissions, on the nodes of a simulated cluster. */
 import { beforeAll, describe, expect, it, vi } from 'vitest';
-import type { NodeOptions } from '../../../src/config/options.js';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import type { NodeRuntime } from '../../../src/server/main.js';
-import type { SimClient } from '../../../src/sim/client.js';
-import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { versions } from '../../../src/store/store.js';
-import { all, overwrite, told } from '../../support/snapshots.js';
+import type { NodeOptions } from '../../../../src/core/config/options.js';
+import { versions } from '../../../../src/core/store/store.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
+import type { SimClient } from '../../../../src/testing/sim/client.js';
+import { SimCluster, type SimNode } from '../../../../src/testing/sim/cluster.js';
+import { all, overwrite, told } from '../../../support/snapshots.js';
 
 /** Sends lines on one connection, one after the other. */
 async function talk(client: SimClient, ...lines: readonly string[]): Promise<(string | undefined)[]> {

@@ -1,8 +1,8 @@
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ioredisOptions, nodeRedisOptions } from '../../../dist/client/client.js';
+import { ioredisOptions, nodeRedisOptions } from '../../../../dist/client/client.js';
 
-const require = createRequire(new URL('../../redis/', import.meta.url));
+const require = createRequire(new URL('../../../redis/', import.meta.url));
 const [name, password] = process.argv.slice(2);
 const addresses = [8080, 8081, 8082].map((port) => `127.0.0.1:${port}`);
 const login = { user: 'app', password };

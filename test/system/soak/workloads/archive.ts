@@ -1,9 +1,9 @@
 /** One `backup follow` runs through all faults. Its archive must restore a counter as it was at given moments. */
 import { join } from 'node:path';
-import { openStorage } from '../../../src/archive/storage.js';
-import { connect } from '../../../src/client/client.js';
-import { listObjects } from '../../archive/list-objects.js';
-import { Program, runProgram } from '../../support/cluster.js';
+import { openStorage } from '../../../../src/apps/archive/storage.js';
+import { connect } from '../../../../src/client/client.js';
+import { listObjects } from '../../../apps/archive/list-objects.js';
+import { Program, runProgram } from '../../../support/cluster.js';
 import { timeoutMs, type Workload } from '../task.js';
 
 const key = 'archive:counter';

@@ -1,7 +1,7 @@
 /** Backups under load. A fault may prevent one, but one that was saved must verify. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { runProgram } from '../../support/cluster.js';
+import { runProgram } from '../../../support/cluster.js';
 import { timeoutMs, type Workload } from '../task.js';
 
 const backup = (...args: string[]) => runProgram(['backup', ...args], { deadlineMs: timeoutMs });

@@ -1,5 +1,5 @@
 /** A full cache beside keys that must stay. Values are numbered. */
-import { until } from '../../support/cluster.js';
+import { until } from '../../../support/cluster.js';
 import { limitsMiB } from '../nodes.js';
 import { ioredis } from '../packages.js';
 import { pick, timeoutMs, type Workload } from '../task.js';

@@ -1,6 +1,6 @@
 /** Events of writes. Each script writes a key with the next number, and each node has a subscriber. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../support/cluster.js';
+import { until } from '../../../support/cluster.js';
 import { eventClasses } from '../nodes.js';
 import { ioredis } from '../packages.js';
 import { timeoutMs, type Workload } from '../task.js';

@@ -1,5 +1,5 @@
 /** Pub/sub: each node has a publisher and ten subscribers. An attempt succeeds when all 30 have the message. */
-import { until } from '../../support/cluster.js';
+import { until } from '../../../support/cluster.js';
 import { ioredis, ioredisAt } from '../packages.js';
 import { pick, type Workload } from '../task.js';
 

@@ -1,5 +1,5 @@
 /** A second database that is filled and flushed. Its keys have the names of keys that must stay in database 0. */
-import { connect } from '../../../src/client/client.js';
+import { connect } from '../../../../src/client/client.js';
 import { pick, type Workload } from '../task.js';
 
 const fill = "for i = 1, ARGV[1] do redis.call('HSET', 'kept/' .. i, 'field', i) end";

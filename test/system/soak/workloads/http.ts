@@ -1,5 +1,5 @@
 /** HTTP clients with tokens: a permanent user that may use one prefix, and guests whose tokens are revoked. */
-import { until } from '../../support/cluster.js';
+import { until } from '../../../support/cluster.js';
 import { ioredis, ioredisAt, neverReconnect } from '../packages.js';
 import { pick, timeoutMs, type Workload } from '../task.js';
 

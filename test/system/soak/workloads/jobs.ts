@@ -1,5 +1,5 @@
 /** BullMQ. A fault may make a job run twice, but the queue's stream of events must show one end for it. */
-import { ioredisOptions } from '../../../src/client/client.js';
+import { ioredisOptions } from '../../../../src/client/client.js';
 import { ioredis, load } from '../packages.js';
 import { pick, type Workload } from '../task.js';
 

@@ -1,6 +1,6 @@
 /** Two programs meet inside the computation of `getOrSet`, where only its lease keeps the cache correct. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '../../../src/client/client.js';
+import { connect } from '../../../../src/client/client.js';
 import type { Workload } from '../task.js';
 
 export const start: Workload = async (task) => {

@@ -1,5 +1,5 @@
 /** Two programs cache database rows with `db.cache`, inside the full cache. A writer deletes what it changes. */
-import { connect } from '../../../src/client/client.js';
+import { connect } from '../../../../src/client/client.js';
 import { pick, type Workload } from '../task.js';
 
 const maxStaleMs = 1_000;

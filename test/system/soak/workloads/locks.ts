@@ -1,6 +1,6 @@
 /** Three programs compete for a lock and in an election. Each winner moves money in a fenced transaction. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, type Lock } from '../../../src/client/client.js';
+import { connect, type Lock } from '../../../../src/client/client.js';
 import { pick, slowdown, type Workload } from '../task.js';
 
 const accounts = ['a', 'b', 'c', 'd'].map((name) => `account/${name}`);

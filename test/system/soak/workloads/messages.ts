@@ -1,6 +1,6 @@
 /** `db.publish` and `db.subscribe`. Each message follows a write that its publisher does not await. */
-import { connect } from '../../../src/client/client.js';
-import { until } from '../../support/cluster.js';
+import { connect } from '../../../../src/client/client.js';
+import { until } from '../../../support/cluster.js';
 import { timeoutMs, type Workload } from '../task.js';
 
 export const start: Workload = async (task) => {

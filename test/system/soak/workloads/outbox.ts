@@ -1,5 +1,5 @@
 /** Mixed transactions with an outbox, and a worker in `consume` that acknowledges an entry together with its effect. */
-import { connect } from '../../../src/client/client.js';
+import { connect } from '../../../../src/client/client.js';
 import { timeoutMs, type Workload } from '../task.js';
 
 export const start: Workload = async (task) => {

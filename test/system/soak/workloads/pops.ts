@@ -1,5 +1,5 @@
 /** A worker in `db.blpop`. Unlike a Redis client, it gets every element once and in order, through all faults. */
-import { connect } from '../../../src/client/client.js';
+import { connect } from '../../../../src/client/client.js';
 import { timeoutMs, type Workload } from '../task.js';
 
 const keys = ['pops/urgent', 'pops/other'];

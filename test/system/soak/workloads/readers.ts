@@ -1,8 +1,8 @@
 /** Clients that read one large value, alone and in bursts of 200. They are plain sockets, which keep none of it. */
 import { randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import { until } from '../../support/cluster.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
+import { until } from '../../../support/cluster.js';
 import { ioredis } from '../packages.js';
 import { MIB, pick, timeoutMs, type Workload } from '../task.js';
 

@@ -1,7 +1,7 @@
 /** `distributed/session` in two servers: each sees the other's logins and logouts at once. */
 import { promisify } from 'node:util';
-import { connect } from '../../../src/client/client.js';
-import { sessionStore } from '../../../src/client/session-store.js';
+import { connect } from '../../../../src/client/client.js';
+import { sessionStore } from '../../../../src/client/session-store.js';
 import { timeoutMs, type Workload } from '../task.js';
 
 type Callback<Result> = (error: Error | null, result?: Result) => void;

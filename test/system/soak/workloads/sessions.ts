@@ -1,6 +1,6 @@
 /** Sessions of connect-redis over node-redis, whose TTLs are compared with the driver's clock. */
-import { nodeRedisOptions } from '../../../src/client/client.js';
-import { until } from '../../support/cluster.js';
+import { nodeRedisOptions } from '../../../../src/client/client.js';
+import { until } from '../../../support/cluster.js';
 import { load } from '../packages.js';
 import { type Scene, timeoutMs, type Workload } from '../task.js';
 

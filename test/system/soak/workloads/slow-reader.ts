@@ -4,8 +4,8 @@
  */
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { respRequest } from '../../../src/protocol/resp-client.js';
-import { until } from '../../support/cluster.js';
+import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
+import { until } from '../../../support/cluster.js';
 import { ioredis } from '../packages.js';
 import { MIB, timeoutMs, type Workload } from '../task.js';
 

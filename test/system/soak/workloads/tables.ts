@@ -1,5 +1,5 @@
 /** Two releases of an application write one table, while the newer one builds and the older one drops an index. */
-import { connect, type DistributedError, defineTable, unchecked } from '../../../src/client/client.js';
+import { connect, type DistributedError, defineTable, unchecked } from '../../../../src/client/client.js';
 import { timeoutMs, type Workload } from '../task.js';
 
 const options = { schema: unchecked<{ id: string; seat: number; row: number }>(), unique: { seat: ['seat'] } } as const;

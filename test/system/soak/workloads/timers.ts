@@ -1,6 +1,6 @@
 /** Timers by events of expiry. Each node has a subscriber, which is back before the node has replayed its log. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../support/cluster.js';
+import { until } from '../../../support/cluster.js';
 import { eventClasses } from '../nodes.js';
 import { ioredis } from '../packages.js';
 import { pick, timeoutMs, type Workload } from '../task.js';

@@ -1,6 +1,6 @@
 /** The client-side cache of node-redis, on each node. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '../../../src/client/client.js';
+import { connect } from '../../../../src/client/client.js';
 import { load } from '../packages.js';
 import type { Workload } from '../task.js';
 

@@ -1,6 +1,6 @@
 /** `work` in two clients, with quick jobs, jobs that outlast their claim, and jobs that always fail. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, type Db, type Job } from '../../../src/client/client.js';
+import { connect, type Db, type Job } from '../../../../src/client/client.js';
 import { type Task, timeoutMs, type Workload } from '../task.js';
 
 const claimAfterMs = 4_000;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { checkSerializable, type Step, type Transaction } from '../../../../tools/sim/check/serializability.js';
-import { seeded } from '../../../sim/seeded.js';
+import { seeded } from '../../../testing/sim/seeded.js';
 
 const append = (key: string, value: number): Step => ({ kind: 'append', key, value });
 const read = (key: string, ...list: number[]): Step => ({ kind: 'read', key, list });

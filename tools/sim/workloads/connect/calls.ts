@@ -7,7 +7,7 @@
 import type { CallOptions } from '../../../../src/client/core/core.js';
 import { hasCode } from '../../../../src/client/core/errors.js';
 import type { Db } from '../../../../src/client/db/db.js';
-import { SeededRandom } from '../../../../src/sim/random.js';
+import { SeededRandom } from '../../../../src/testing/sim/random.js';
 import { CallChecker } from '../../check/calls.js';
 import { Violation } from '../../check/violation.js';
 import type { Plan } from '../../plan.js';

@@ -11,8 +11,8 @@
 import type { Cache } from '../../../../src/client/cache/cache.js';
 import { DistributedError, hasCode, withoutCluster } from '../../../../src/client/core/errors.js';
 import type { Db } from '../../../../src/client/db/db.js';
-import type { SimNode } from '../../../../src/sim/cluster.js';
-import { SeededRandom } from '../../../../src/sim/random.js';
+import type { SimNode } from '../../../../src/testing/sim/cluster.js';
+import { SeededRandom } from '../../../../src/testing/sim/random.js';
 import { Violation } from '../../check/violation.js';
 import type { WorkloadContext } from '../worker.js';
 

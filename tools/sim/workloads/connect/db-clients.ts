@@ -1,8 +1,8 @@
 /** What the workloads on `connect` share: their clients, their pauses, and the errors that they accept. */
 import { hasCode } from '../../../../src/client/core/errors.js';
 import type { Db, DbOptions } from '../../../../src/client/db/db.js';
-import type { SimNode } from '../../../../src/sim/cluster.js';
-import { SeededRandom } from '../../../../src/sim/random.js';
+import type { SimNode } from '../../../../src/testing/sim/cluster.js';
+import { SeededRandom } from '../../../../src/testing/sim/random.js';
 import { type Checker, Violation } from '../../check/violation.js';
 import type { WorkloadContext } from '../worker.js';
 

@@ -5,7 +5,7 @@
 
 import { hasCode } from '../../../../src/client/core/errors.js';
 import type { Db } from '../../../../src/client/db/db.js';
-import { SeededRandom } from '../../../../src/sim/random.js';
+import { SeededRandom } from '../../../../src/testing/sim/random.js';
 import { ElementChecker } from '../../check/elements.js';
 import { Violation } from '../../check/violation.js';
 import type { Plan } from '../../plan.js';

@@ -1,10 +1,10 @@
 /** A `connect` client that publishes numbered messages between writes, and checks the order in which they arrive. */
 import type { Platform, Wire } from '../../../../src/client/core/platform.js';
 import { Db, startEngine } from '../../../../src/client/db/db.js';
-import { SimDisk } from '../../../../src/env/sim-disk.js';
-import { clientPlatform } from '../../../../src/sim/client-platform.js';
-import type { SimCluster, SimNode } from '../../../../src/sim/cluster.js';
-import { SeededRandom } from '../../../../src/sim/random.js';
+import { SimDisk } from '../../../../src/shared/env/sim-disk.js';
+import { clientPlatform } from '../../../../src/testing/sim/client-platform.js';
+import type { SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
+import { SeededRandom } from '../../../../src/testing/sim/random.js';
 import { Violation } from '../../check/violation.js';
 
 /** Faults seldom strike between a message and its reply, so this share of the replies breaks the connection. */

@@ -1,11 +1,11 @@
 /** A client of etcd's API in the simulation. It calls the services of one node without HTTP/2, after a short delay. */
-import type { Wire } from '../../../../src/etcd/call.js';
-import type { Status } from '../../../../src/etcd/errors.js';
-import { Services } from '../../../../src/etcd/etcd.js';
-import type { Input } from '../../../../src/etcd/input.js';
-import { type Method, methods } from '../../../../src/etcd/methods.js';
-import type { NodeRuntime } from '../../../../src/server/main.js';
-import type { SimCluster, SimNode } from '../../../../src/sim/cluster.js';
+import type { Wire } from '../../../../src/node/etcd/call.js';
+import type { Status } from '../../../../src/node/etcd/errors.js';
+import { Services } from '../../../../src/node/etcd/etcd.js';
+import type { Input } from '../../../../src/node/etcd/input.js';
+import { type Method, methods } from '../../../../src/node/etcd/methods.js';
+import type { NodeRuntime } from '../../../../src/node/server/main.js';
+import type { SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
 
 export interface KeyValue {
   readonly key: string;

@@ -6,7 +6,7 @@
  * later; watches keep their guarantees (watcher.ts); and the keys of a lease go together, not before its TTL has
  * passed, and in the end.
  */
-import { encodeRequest } from '../../../../src/protocol/cluster.js';
+import { encodeRequest } from '../../../../src/shared/protocol/cluster.js';
 import { type Answer, checkLinearizable, type Invocation, type Operation } from '../../check/linearizability.js';
 import { Violation } from '../../check/violation.js';
 import { answerOf } from '../registers.js';

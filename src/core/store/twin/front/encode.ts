@@ -1,8 +1,8 @@
 /**
  * The open entry. Commands are encoded into it as they arrive, after the space for the leader's header and the origin.
  */
-import { HEAD_BYTES, HEADER_BYTES, Op, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../base/format.js';
-import { allocate, type Latin1Buffer } from '../../../base/latin1.js';
+import { HEAD_BYTES, HEADER_BYTES, Op, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../../shared/base/format.js';
+import { allocate, type Latin1Buffer } from '../../../../shared/base/latin1.js';
 import { crc32c } from '../../crc32c.js';
 import { MAX_RECORD_BYTES, type Origin, type SealedEntry } from '../../store.js';
 import { ttlBytes } from '../operations.js';

@@ -5,11 +5,18 @@
  * The connection notes the reason, so that the command is not parsed again too early.
  */
 
-import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../base/format.js';
-import { latin1View } from '../../../base/latin1.js';
-import { quote } from '../../../base/quote.js';
-import { type Command, CommandClass, usageError } from '../../../protocol/commands.js';
-import { type DatabaseMode, hasDatabaseMark, storedKey } from '../../../protocol/databases.js';
+import {
+  HEAD_BYTES,
+  MAX_PERSISTS,
+  MAX_SESSIONS,
+  OpFlag,
+  PAYLOAD_HEADER_BYTES,
+  pad4,
+} from '../../../../shared/base/format.js';
+import { latin1View } from '../../../../shared/base/latin1.js';
+import { quote } from '../../../../shared/base/quote.js';
+import { type Command, CommandClass, usageError } from '../../../../shared/protocol/commands.js';
+import { type DatabaseMode, hasDatabaseMark, storedKey } from '../../../../shared/protocol/databases.js';
 import { isSessionNumber } from '../../session-record.js';
 import { type GiveUpReason, StoreEvent, type StoreLimits } from '../../store.js';
 import type { Texts } from '../../texts.js';

@@ -3,8 +3,8 @@
  * whose root is the largest. Then it empties the heap, largest key first, and writes the reply.
  */
 
-import { quote } from '../../../base/quote.js';
-import { clientKey, databaseOf } from '../../../protocol/databases.js';
+import { quote } from '../../../../shared/base/quote.js';
+import { clientKey, databaseOf } from '../../../../shared/protocol/databases.js';
 import type { Table } from '../table.js';
 
 /** A heap of at most `limit` keys, ordered by their bytes. */

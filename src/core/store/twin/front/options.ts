@@ -3,8 +3,8 @@
  * `INCR … PX ms`, `KEYS … AFTER key` and `COUNT prefix`.
  */
 
-import { MAX_TTL_MS, OpFlag } from '../../../base/format.js';
-import type { MessageName } from '../../../protocol/commands.js';
+import { MAX_TTL_MS, OpFlag } from '../../../../shared/base/format.js';
+import type { MessageName } from '../../../../shared/protocol/commands.js';
 import { parseInteger } from '../text.js';
 
 /** The first invalid argument of a command, and the message about it. */

@@ -3,7 +3,7 @@
  * when they are handed out.
  */
 
-import { allocate } from '../../../base/latin1.js';
+import { allocate } from '../../../../shared/base/latin1.js';
 import type { StoreEvent, StoreSink } from '../../store.js';
 import type { Connection } from './connection.js';
 

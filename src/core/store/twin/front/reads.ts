@@ -3,8 +3,8 @@
  * the reads that joined an entry.
  */
 
-import { quote } from '../../../base/quote.js';
-import { type DatabaseMode, databaseOf } from '../../../protocol/databases.js';
+import { quote } from '../../../../shared/base/quote.js';
+import { type DatabaseMode, databaseOf } from '../../../../shared/protocol/databases.js';
 import type { GiveUpReason, LiveRecord } from '../../store.js';
 import type { Texts } from '../../texts.js';
 import { resolveLargeString } from '../large.js';

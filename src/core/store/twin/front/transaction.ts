@@ -5,9 +5,9 @@
  * transaction stays within the limit. A command is recorded completely or refused.
  */
 
-import { HEAD_BYTES, OpFlag, pad4 } from '../../../base/format.js';
-import { allocate } from '../../../base/latin1.js';
-import type { Command } from '../../../protocol/commands.js';
+import { HEAD_BYTES, OpFlag, pad4 } from '../../../../shared/base/format.js';
+import { allocate } from '../../../../shared/base/latin1.js';
+import type { Command } from '../../../../shared/protocol/commands.js';
 import type { LiveRecord, StoreLimits } from '../../store.js';
 import type { Texts } from '../../texts.js';
 import { resolveLargeString } from '../large.js';

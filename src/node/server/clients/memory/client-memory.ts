@@ -4,8 +4,8 @@
  *
  * A request passes the pools in this order, and never waits for an earlier one, so waits cannot form a cycle:
  *
- *     http_bodies         bodies of HTTP requests                          src/rest/body.ts
- *     large_http_bodies   those above 1 MiB, or of unknown length          src/rest/body.ts
+ *     http_bodies         bodies of HTTP requests                          src/node/rest/body.ts
+ *     large_http_bodies   those above 1 MiB, or of unknown length          src/node/rest/body.ts
  *     backlogs            requests behind unread replies                   ../backlog.ts
  *     requests            long requests and transactions in the store      ../throttle.ts
  *     large_requests      those that are too large for the store           ../large-requests.ts
@@ -13,17 +13,17 @@
  *     long_messages       messages that are sent in pieces                 ../output.ts
  *     long_replies        replies above `mediumBytes`                      ../output.ts
  *     medium_replies      shorter replies of the executor, from 128 KiB    ../output.ts
- *     replies             all other unread output                          ../output.ts, src/rest/watch.ts
- *     etcd_streams        unread events of etcd's watches                  src/etcd/call.ts
+ *     replies             all other unread output                          ../output.ts, src/node/rest/watch.ts
+ *     etcd_streams        unread events of etcd's watches                  src/node/etcd/call.ts
  *
  * With one pool for each direction, a single slow transfer of 60 MiB would hold up every listing, watch and 20 kB
  * value. The store's heap, the log's cache and the peers' windows are not here: replication never waits for clients.
  */
 
-import { mediumBytes } from '../../../commands/replies/chunks.js';
-import type { Timer } from '../../../env/env.js';
-import type { ReplicaApi } from '../../../replica/api.js';
-import { clientPoolBytes } from '../../../replica/health/memory.js';
+import type { ReplicaApi } from '../../../../core/replica/api.js';
+import { clientPoolBytes } from '../../../../core/replica/health/memory.js';
+import { mediumBytes } from '../../../../execution/commands/replies/chunks.js';
+import type { Timer } from '../../../../shared/env/env.js';
 import { FullWindows } from './full-windows.js';
 import { Pool, tickMs } from './pool.js';
 

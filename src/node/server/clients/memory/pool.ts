@@ -12,8 +12,8 @@
  * - Time in which fast readers are served in turn makes no request overdue.
  */
 
-import { assert } from '../../../base/assert.js';
-import type { Timers } from '../../../env/env.js';
+import { assert } from '../../../../shared/base/assert.js';
+import type { Timers } from '../../../../shared/env/env.js';
 
 /** The tick interval. Client delays are counted in ticks, so a pause of the node itself is not blamed on clients. */
 export const tickMs = 100;

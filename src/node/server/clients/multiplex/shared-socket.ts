@@ -1,6 +1,6 @@
 /**
- * The node's end of a shared socket (src/protocol/connections/multiplex.ts). The replies of one loop iteration leave in
- * one write.
+ * The node's end of a shared socket (src/shared/protocol/connections/multiplex.ts). The replies of one loop iteration
+ * leave in one write.
  *
  * Invariants:
  * - A shared socket is no connection itself, but it closes with its last one. So the connection limit and the login
@@ -11,8 +11,8 @@
  *   in `replies`.
  */
 
-import type { Socket, Timers } from '../../../env/env.js';
-import { FrameKind, FrameParser, maxVirtualConnections } from '../../../protocol/connections/multiplex.js';
+import type { Socket, Timers } from '../../../../shared/env/env.js';
+import { FrameKind, FrameParser, maxVirtualConnections } from '../../../../shared/protocol/connections/multiplex.js';
 import { maxPreLoginBytes } from '../../users/logins.js';
 import type { ClientMemory } from '../memory/client-memory.js';
 import { type Holder, Lease } from '../memory/pool.js';

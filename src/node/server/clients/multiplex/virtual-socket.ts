@@ -1,5 +1,6 @@
 /**
- * One virtual connection (src/protocol/connections/multiplex.ts) as a `Socket`, which the node serves like any other.
+ * One virtual connection (src/shared/protocol/connections/multiplex.ts) as a `Socket`, which the node serves like any
+ * other.
  *
  * Short output leaves at the end of the loop iteration. Like the bytes that the system takes from a real socket at
  * once, it does not count as `queued`.
@@ -15,9 +16,9 @@
  * socket has lent.
  */
 
-import { Fifo } from '../../../base/fifo.js';
-import type { Socket, SocketHandlers } from '../../../env/env.js';
-import { FrameKind, windowBytes } from '../../../protocol/connections/multiplex.js';
+import { Fifo } from '../../../../shared/base/fifo.js';
+import type { Socket, SocketHandlers } from '../../../../shared/env/env.js';
+import { FrameKind, windowBytes } from '../../../../shared/protocol/connections/multiplex.js';
 import { Backlog, blockBytes } from '../backlog.js';
 import type { ClientMemory } from '../memory/client-memory.js';
 
