@@ -57,16 +57,25 @@ it('a scenario fails only if most of its seeds miss a counter', async () => {
   ]);
 });
 
-it('fresh seeds run until the time is over, also after a failure, and at least one runs', async () => {
-  const { failures, seeds, runs } = await run('fresh', (seed) =>
-    seed === 5_004 ? { checker: 'locks', message: 'two' } : {},
-  );
-  expect(failures).toEqual(['npm run sim -- --seed 5004: locks: two']);
-  expect(seeds).toEqual(expect.arrayContaining(range(5_000, 80)));
+it('100 fresh seeds run without any time, also after a failure', async () => {
+  const failing = (seed: number) => (seed === 5_004 ? { checker: 'locks', message: 'two' } : {});
+  const failures = ['npm run sim -- --seed 5004: locks: two'];
+  expect(await run('fresh', failing, 0)).toEqual({ failures, seeds: range(5_000, 100), runs: 100 });
+});
+
+it('further fresh seeds run until the time is over', async () => {
+  const { seeds, runs } = await run('fresh', undefined, 150);
   // The other process may have begun a seed at that moment.
-  expect([100, 101]).toContain(runs);
+  expect([150, 151]).toContain(runs);
   expect(seeds).toHaveLength(runs);
-  expect(await run('fresh', undefined, 0)).toEqual({ failures: [], seeds: [5_000], runs: 1 });
+});
+
+it('fewer than 100 fresh seeds fail', async () => {
+  async function* endingEarly([seed]: readonly number[]) {
+    yield { seed };
+  }
+  const { failures } = await seedSets.fresh(endingEarly, 1, () => false);
+  expect(failures).toEqual(['only 5 of at least 100 fresh seeds have run']);
 });
 
 it('the coverage set runs further seeds until a rare counter is reached, and fails if none reaches it', async () => {

@@ -14,12 +14,12 @@ Sets:
   coverage   240 fixed seeds, some twice to check determinism. While a minimum of tools/sim/coverage.ts is missed,
              scenarios that aim at it follow, and then up to 720 seeds
   scenarios  ten seeds of each scenario, most of which must reach its counters
-  fresh      successive seeds until the time is over, and at least one`;
+  fresh      100 successive seeds, and more until the time of --until`;
 
 const program = new Command('node tools/ci/seeds.mjs')
   .addArgument(new Argument('<set>').choices(Object.keys(seedSets)))
   .argument('[first]', 'the first seed of scenarios and fresh', parsedBy(Number), 1)
-  .option('--until <date>', 'the time after which fresh starts no further seed', parsedBy(Date.parse))
+  .option('--until <date>', 'the time after which fresh starts no seed beyond its 100', parsedBy(Date.parse))
   .option('--json <file>', 'writes the totals and the failures')
   .addHelpText('after', sets)
   .parse();
