@@ -121,22 +121,16 @@ describe('the docs', () => {
     expect(page.match(/^\| `[A-Z]+[^`]*` \|/gm)).toHaveLength(commands.length);
   });
 
-  it('list the Redis commands of the line protocol by group', async () => {
+  it('name each Redis command of the line protocol, except those on collections, which all work', async () => {
     const { redisLineCommands } = await import('../src/shared/protocol/line-commands.js');
     const { redisRows } = await import('../src/shared/protocol/redis-commands.js');
-    const groups = new Map<string, string>();
-    for (const [key, { name }] of redisLineCommands) {
-      const { group } = redisRows.get(key)!;
-      groups.set(group, `${groups.get(group) ?? ''} \`${name}\``);
-    }
-    const wrap = (line: string) => line.replace(/(^.{1,120}|.{1,118})(?: |$)/g, '$1\n  ').trimEnd();
-    const rows = [...groups].map(([group, names]) => `${wrap(`- **${group}**:${names}`)}\n`);
-    const path = 'docs/reference/commands.md';
-    const [before, , after] = read(path).split(/<!-- \/?redis-commands -->/);
-    await expect(
-      `${before}<!-- redis-commands -->\n${rows.join('')}<!-- /redis-commands -->${after}`,
-      'to update the list, run: npx vitest run test/docs.smoke.test.ts -u',
-    ).toMatchFileSnapshot(join(root, path));
+    const collections = ['hash', 'list', 'set', 'sorted-set', 'geo', 'stream'];
+    const text = ['differences', 'locks', 'history'].map((name) => read(`docs/reference/${name}.md`)).join('');
+    const names = [...redisLineCommands].flatMap(([key, { name }]) =>
+      collections.includes(redisRows.get(key)!.group) ? [] : [name],
+    );
+    expect(names.length).toBeGreaterThan(80);
+    expect(names.filter((name) => !new RegExp(`[\` ]${name}[\` ]`).test(text))).toEqual([]);
   });
 
   it('list every flag of `up` and the clients with its environment variable', async () => {
