@@ -57,9 +57,14 @@ describe('the docs', () => {
     );
   });
 
-  it('list every option of startNode with its flag, values and default', async () => {
+  it('list the options of startNode that differ from their flags', async () => {
     const literal = (value: unknown) => code(JSON.stringify(value).replaceAll('"', "'").replaceAll(',', ', '));
-    const rows = [...apiRows].map(([key, row]) => [
+    const isLikeFlag = (key: string, row: OptionRow) =>
+      row.flag?.split(' ')[0] === `--${key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}` &&
+      !row.hidden &&
+      !['dataDir', 'peers', 'join'].includes(key);
+    const differing = [...apiRows].filter(([key, row]) => !isLikeFlag(key, row));
+    const rows = differing.map(([key, row]) => [
       code(key),
       row.flag === undefined || row.hidden ? row.help : code(row.flag.split(' ')[0]),
       checkOf(row)[0].replace(` to ${Number.MAX_SAFE_INTEGER}`, ''),
