@@ -32,8 +32,6 @@ const writers = ['ann', 'bob'];
 const reverter = 'undo';
 /** About 30 writes. */
 const trimmedBytes = 30_000;
-/** No run lasts so long. Without any, a compaction through etcd's API would erase this history too. */
-const keepMs = 100_000_000_000;
 /** Deleting these takes more than the reserve of a small store. */
 const fillerKeys = Array.from({ length: 2_800 }, (_, n) => `past/x/${n}`);
 
@@ -109,7 +107,7 @@ export class History {
           ok === 'OK' ? addUsers(rest) : done(),
         );
     };
-    this.#ask({ ...target, action: 'add', keepMs, maxBytes: this.#fillsStore ? 2 ** 30 : trimmedBytes }, (reply) => {
+    this.#ask({ ...target, action: 'add', maxBytes: this.#fillsStore ? 2 ** 30 : trimmedBytes }, (reply) => {
       if (reply === '{"done":true}') addUsers([...writers, reverter]);
       else if (reply?.includes('databases enable')) this.#ask({ request: 'databases' }, done);
       else done();

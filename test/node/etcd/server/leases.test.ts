@@ -90,7 +90,7 @@ it.each([
 });
 
 it('leaves no record behind once leases have ended and their history is compacted', async () => {
-  const { cluster, call, putAll, nodeOf, revision, ask } = await scene();
+  const { cluster, call, putAll, nodeOf, revision, ask } = await scene({ prefix: undefined });
   for (const ID of [1, 2, 3]) {
     await call('LeaseGrant', { ID, TTL: 2 });
     await putAll(['h/shared', `h/${ID}`], 'v', { lease: ID });
@@ -98,7 +98,7 @@ it('leaves no record behind once leases have ended and their history is compacte
   }
   await ask('DEL h/1');
   await cluster.sleep(3_000);
-  await ask('SET other 1');
+  await ask('SELECT 1', 'SET other 1');
   await call('Compact', { revision: await revision() });
   await cluster.sleep(3_000);
   const letters = nodeOf(1)
@@ -108,7 +108,7 @@ it('leaves no record behind once leases have ended and their history is compacte
 });
 
 it('forgets the keys that another interface has deleted from a living lease, with their history', async () => {
-  const { cluster, call, putAll, nodeOf, revision, ask } = await scene();
+  const { cluster, call, putAll, nodeOf, revision, ask } = await scene({ prefix: undefined });
   await call('LeaseGrant', { ID: 1, TTL: 600 });
   await putAll(['h/gone', 'h/again'], 'v', { lease: 1 });
   await ask('DEL h/gone h/again');
