@@ -27,7 +27,7 @@ export interface Allowances {
   readonly deliveryCounts?: boolean;
   /** Ignores consumers without pending entries, because Redis does not replicate the empty reads that create them. */
   readonly idleConsumers?: boolean;
-  /** Allows a shifted expiry date (position.ts) to be later than in Redis, because TTLs pause without a leader. */
+  /** Allows a shifted expiry date (position.ts) to be later than in Redis, because TTLs pause in short outages. */
   readonly laterShiftedDates?: boolean;
   /** Allows tiny score differences, because the cluster computes STOREDIST itself and rounds differently. */
   readonly roundedDistances?: boolean;

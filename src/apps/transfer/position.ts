@@ -28,7 +28,7 @@ export const shiftedAfter = (nowMs = Date.now()): number => nowMs + SHIFT_MS - 5
 /** The earliest and the latest shifted date that an import has written; empty if it has written none. */
 export type DateSpan = readonly [] | readonly [earliestMs: number, latestMs: number];
 
-/** Margin for the drift of expiry dates in the cluster: time without a leader does not count towards a TTL. */
+/** Margin for the drift of expiry dates in the cluster, whose TTLs pause during short or unmeasured outages. */
 const driftMs = yearMs / 2;
 
 /**
