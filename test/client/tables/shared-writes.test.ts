@@ -56,6 +56,28 @@ it('of two inserts of one id the first wins, even if a neighbour is a duplicate'
     expect(outcomes).toEqual([userOf(1), 'duplicate', 'duplicate']);
   }));
 
+const batchOf = (from: number) => Array.from({ length: 120 }, (_, n) => userOf(from + n));
+
+it.each([
+  ['id', { id: 'u1' }],
+  ['unique value', { id: 'x', email: userOf(1).email }],
+])('the first insert of one %s wins, even if its request fails and the second is in a later one', (_, second) =>
+  onOneNode(async ({ db }) => {
+    const users = db.table(Users);
+    await users.insert(userOf(0));
+    const outcomes = await outcomesOf([userOf(0), ...batchOf(1), second].map((one) => users.insert(one)));
+    expect(outcomes).toEqual(['duplicate', ...batchOf(1), 'duplicate']);
+  }));
+
+it('the later of two puts of one id stays, even if the request of the earlier one fails', () =>
+  onOneNode(async ({ db }) => {
+    const users = db.table(Users);
+    await users.insert(userOf(0));
+    const later = { ...userOf(1), note: 'later' };
+    await outcomesOf([{ id: 'x', email: userOf(0).email }, ...batchOf(1), later].map((one) => users.put(one)));
+    expect(await users.get('u1')).toEqual(later);
+  }));
+
 it('writes maintain an index that another program has just added, and `close` waits for them', () =>
   onOneNode(async ({ db }, cluster) => {
     await db.table(Old).insert(userOf(0));
