@@ -261,8 +261,10 @@ class Feed {
       return answer;
     } catch (error) {
       if (!omitsPrefixes || !hasCode(error, 'syntax')) throw error;
-      // The connection is new. This poll does not wait, because the interrupt that it may need has been used up.
-      return this.#send([...command.slice(0, -1), '0'], prefixes, signal);
+      // The connection is new, or its node is of 0.13. That one would refuse again, so the next poll has prefixes too.
+      this.#lastPoll = {};
+      // This poll does not wait, because the interrupt that it may need has been used up.
+      return this.#channel.poll([...command.slice(0, -1), '0', ...prefixes], { signal });
     }
   }
 }

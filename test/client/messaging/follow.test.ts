@@ -65,6 +65,24 @@ it('an entry costs few bytes with 1,000 readers, which all go on after a failove
     expect(readers.flatMap(numbers)).toEqual([0, 1, 0, 1, 0, 1, 0]);
   }));
 
+it('many readers wait on a node of 0.13, which refuses every poll without prefixes', () =>
+  inCluster(async (cluster) => {
+    const { db, packets, wires, sent } = tapped(cluster);
+    const readers = upTo(20).map((n) => collect(db.follow(`stream/${n}/`)));
+    await cluster.sleep(1_000);
+    for (const wire of wires) {
+      const { send } = wire;
+      wire.send = (bytes) => send(Buffer.from(`${Buffer.from(bytes)}`.replace(/WAIT \d+\n/, 'WAIT never p\n')));
+    }
+    for (const n of upTo(3)) {
+      packets.length = 0;
+      await db.xadd('stream/7/', { n: `${n}` });
+      await cluster.sleep(1_000);
+      expect(numbers(readers[7]!)).toEqual(upTo(n + 1));
+      expect(sent('CHANGES')).toBeLessThan(10);
+    }
+  }));
+
 it('resumes after an id, reads only when its own key changes, and ends with its signal or its client', () =>
   onOneNode(async ({ db }, cluster) => {
     await add(db, 3);
