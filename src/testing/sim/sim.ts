@@ -31,7 +31,7 @@
  *
  * ## Parts
  *
- * world.ts has the events, hosts and clocks; network.ts and socket.ts the network; ../env/sim-disk.ts the disks;
+ * world.ts has the events, hosts and clocks; network.ts and socket.ts the network; env/sim-disk.ts the disks;
  * cluster.ts the nodes; client.ts the clients. The simulation that tests the product itself
  * (`npm run sim`) and its checkers are in tools/sim/.
  */

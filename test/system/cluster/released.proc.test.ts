@@ -68,7 +68,7 @@ async function open(release: string, store: string, version: number): Promise<{ 
   // The time since the data was written would count as an outage.
   const { made } = expectedOf(release);
   const nodeArgs = made
-    ? ['--import', new URL(`../support/shifted-clock.mjs?ms=${made * 1_000}`, import.meta.url).href]
+    ? ['--import', new URL(`../../support/shifted-clock.mjs?ms=${made * 1_000}`, import.meta.url).href]
     : [];
   for (;;) {
     const directory = join(temporaryDirectory(), 'node');
