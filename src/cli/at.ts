@@ -47,7 +47,7 @@ export const dbFlag = (help = 'the database, 0 to 15 (default: 0)') =>
 export function addAt(command: Command, role: Role, connects = () => true): Command {
   command.addOption(option('--at <list>', atHelp, values.addressList).env('DISTRIBUTED_AT'));
   // Not bound to DISTRIBUTED_DATA_DIR: the variable adds a search location, while this flag replaces them all.
-  addTls(command.addOption(option('--data-dir <folder>', dataDirHelp, values.directory)));
+  addTls(command.addOption(option('--data-dir <directory>', dataDirHelp, values.directory)));
   let target: Target;
   command.hook('preAction', async () => {
     if (!connects()) return;

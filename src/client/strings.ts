@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes the quoted strings of the line protocol (docs/internals/protocol.md).
+ * Encodes and decodes the quoted strings of the line protocol (docs/reference/protocol.md).
  *
  * Concept: between quotes, the client may send every byte unchanged except a quote, a backslash and a newline. The
  * server sends text as its UTF-8, and each byte that is not part of valid UTF-8 as an escape from `\udc80` to `\udcff`.

@@ -105,7 +105,7 @@ describe('usage errors print one line and exit with 2', () => {
     ['status 127.0.0.1:0', /is not an address/],
     [
       '--data-dir=',
-      /--data-dir <folder>' argument '' is invalid\. It should name a directory; the current one is a dot\.$/,
+      /--data-dir <directory>' argument '' is invalid\. It should name a directory; the current one is a dot\.$/,
     ],
     ['up --data-dir=', /It should name a directory; the current one is a dot\.$/],
     ['up --ports 8080,8080', /A port is listed twice\.$/],

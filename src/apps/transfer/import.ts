@@ -658,5 +658,5 @@ function setCommandFor({ key, value, expiresMs }: Item): string {
   return `SET ${quoted(key)} ${quoted(value)}${ttl}`;
 }
 
-/** Quotes an argument for the line protocol, where only three bytes need escaping (docs/internals/protocol.md). */
+/** Quotes an argument for the line protocol, where only three bytes need escaping (docs/reference/protocol.md). */
 const quoted = (arg: string): string => `"${arg.replace(/["\\\n]/g, (byte) => (byte === '\n' ? '\\n' : `\\${byte}`))}"`;

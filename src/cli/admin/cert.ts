@@ -31,7 +31,7 @@ export function addCert(program: Command): void {
     .summary('make certificates for a cluster')
     .description('Creates a certificate authority for a cluster, and issues certificates.')
     .addHelpText('after', certHelp);
-  const dir = () => option('--dir <folder>', 'where the certificates are', values.directory).default('certs');
+  const dir = () => option('--dir <directory>', 'where the certificates are', values.directory).default('certs');
   const days = () => option('--days <n>', 'how long the certificate is valid', values.integer(1, 3_650)).default(365);
   const make = async ({ dir, days }: CertFlags, request: CertRequest): Promise<void> => {
     process.stdout.write(`${await makeCertificate(dir, days, request)}\n`);

@@ -29,7 +29,7 @@ Example:
 Exit codes: 0 done; 1 refused or failed, and nothing has changed; 2 wrong usage.`;
 
 const dataDir = (help: string) =>
-  option('--data-dir <folder>', help, values.directory).env('DISTRIBUTED_DATA_DIR').makeOptionMandatory();
+  option('--data-dir <directory>', help, values.directory).env('DISTRIBUTED_DATA_DIR').makeOptionMandatory();
 
 export function addRestore(backup: Command): void {
   const id = values.integer(...nodeOptionTable.id.bounds);

@@ -199,7 +199,7 @@ export const nodeOptionTable = {
   },
   /** The directory for the node's data. */
   dataDir: {
-    flag: '--data-dir <folder>',
+    flag: '--data-dir <directory>',
     group: 'basic',
     type: 'directory',
     required: true,

@@ -1,4 +1,4 @@
-/** Bytes as a JSON string, as the line protocol writes them (docs/internals/protocol.md). Texts are Latin-1. */
+/** Bytes as a JSON string, as the line protocol writes them (docs/reference/protocol.md). Texts are Latin-1. */
 
 /** A byte that may need an escape between quotes. */
 const needsEscape = /[^ !#-[\]-\x7f]/;

@@ -1,4 +1,4 @@
-/** The line protocol (docs/internals/protocol.md) for the load generator: each reply is a line. */
+/** The line protocol (docs/reference/protocol.md) for the load generator: each reply is a line. */
 import type { CodecHost, LoadCodec } from './codec.js';
 
 const NEWLINE = 10;
