@@ -98,7 +98,7 @@ it.concurrent('lock asks for -- instead of running a command whose flags it has 
 
 it.concurrent('a TTL or a wait needs a unit', async () => {
   const output = await shell('d set unit 1 --ttl 30; echo $?; d lock unit --wait 30 -- true; echo $?');
-  expect(output).toMatch(/^(distributed: .*It needs a unit, such as 30s.*\n2\n){2}$/);
+  expect(output).toMatch(/^(distributed: .*It needs a unit, such as 30s or 30ms.*\n2\n){2}$/);
 });
 
 it.concurrent('lock passes stdin and the fencing token to the command, returns its exit code, and releases the lock', async () => {

@@ -34,7 +34,8 @@ export const positive = values.integer(1, Number.MAX_SAFE_INTEGER);
 const durationWithUnit =
   (minMs: number, maxMs: number) =>
   (text: string): number => {
-    if (!hasUnit(text) && Number(text) > 0) throw new InvalidArgumentError(`It needs a unit, such as ${text}s.`);
+    if (!hasUnit(text) && Number(text) > 0)
+      throw new InvalidArgumentError(`It needs a unit, such as ${text}s or ${text}ms.`);
     return values.duration(minMs, maxMs)(text);
   };
 
