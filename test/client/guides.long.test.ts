@@ -359,7 +359,7 @@ it('tracing: the program compiles as TypeScript with the changes that the guide 
   const [, typeImport, typedCall] = /`(import type .*?)`.*?`(tracingChannel<.*?>)/s.exec(page)!;
   const source = `${typeImport}\n${/```js\n(.*?)```/s.exec(page)![1]}`
     .replace('tracingChannel(', `${typedCall}(`)
-    .replaceAll('distributed/client', join(root, entries['./client'].default));
+    .replaceAll('distributed/client', join(root, entries['./client'].module));
   const cwd = temporaryDirectory();
   onTestFinished(() => removeDirectory(cwd));
   writeFileSync(join(cwd, 'app.mts'), source);
