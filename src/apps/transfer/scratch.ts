@@ -1,5 +1,5 @@
 /** A list and a map that may be larger than memory. Both keep their contents in a spool. */
-import type { Scratch } from '../../client/tables/load-duplicates.js';
+import type { Scratch } from '../../client/tables/load/duplicates.js';
 import { Spool } from './spool.js';
 
 const bufferBytes = 8 * 1024 ** 2;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Duplicates } from '../../../src/client/tables/load-duplicates.js';
+import { Duplicates } from '../../../src/client/tables/load/duplicates.js';
 
 it('duplicates come once in each round, after their owners, in bounded batches', () => {
   const waiting = new Duplicates(new Map());

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { defineTable, unchecked } from '../../../src/client/client.js';
 import { adoptCatalog, dropIfEmpty, dropTable } from '../../../src/client/tables/lifecycle.js';
-import { Load } from '../../../src/client/tables/load.js';
+import { Load } from '../../../src/client/tables/load/load.js';
 import { storedIndexes, tableNames } from '../../../src/client/tables/open.js';
 import { tapped } from '../coordination/support.js';
 import { onOneNode } from '../messaging/support.js';

@@ -1,8 +1,8 @@
 /** Decides what a batch of writes does to a table. Uniqueness is checked after the whole batch, so values can swap. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Stored } from './access.js';
-import { entryOf, type Index, type IndexEntry, isId, maxRecordBytes, objectIn, recordKey } from './layout.js';
-import { describeIndex } from './problems.js';
+import type { Stored } from '../access.js';
+import { entryOf, type Index, type IndexEntry, isId, maxRecordBytes, objectIn, recordKey } from '../layout.js';
+import { describeIndex } from '../problems.js';
 
 export interface RecordWrite {
   readonly id: string;

@@ -4,17 +4,17 @@
  * Invariant: each commit has whole records with all their entries, and depends on the catalog and on every key that
  * its plan has read or assumed. So a load may end anywhere, and may run beside writers and `sync`.
  */
-import type { Engine } from '../core/engine.js';
-import { hasCode } from '../core/errors.js';
-import { Access } from './access.js';
-import type { AnyDefinition } from './definition.js';
-import { refuseIfEvictable } from './eviction.js';
-import { catalogKey, type Index, recordKey } from './layout.js';
-import { Duplicates, type Scratch } from './load-duplicates.js';
-import { type IfExists, isWriting, planLoad, type Read, type RecordWrite, type Step } from './load-plan.js';
-import { definitionOf, noTable } from './open.js';
-import { inTransaction } from './run.js';
-import { writeEntry } from './write.js';
+import type { Engine } from '../../core/engine.js';
+import { hasCode } from '../../core/errors.js';
+import { Access } from '../access.js';
+import type { AnyDefinition } from '../definition.js';
+import { refuseIfEvictable } from '../eviction.js';
+import { catalogKey, type Index, recordKey } from '../layout.js';
+import { definitionOf, noTable } from '../open.js';
+import { inTransaction } from '../run.js';
+import { writeEntry } from '../write.js';
+import { Duplicates, type Scratch } from './duplicates.js';
+import { type IfExists, isWriting, planLoad, type Read, type RecordWrite, type Step } from './plan.js';
 
 export interface LoadOptions {
   readonly ifExists: IfExists;

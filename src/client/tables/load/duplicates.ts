@@ -1,5 +1,5 @@
 /** The records of a load that wait for a unique value, which a later write may free. */
-import type { RecordWrite, Step } from './load-plan.js';
+import type { RecordWrite, Step } from './plan.js';
 
 /** A map that may be larger than memory. The empty text stands for no value. */
 export interface Scratch {
