@@ -266,7 +266,7 @@ it('streams messages as one event each, until the token is revoked', async () =>
   await revoke();
   await call(url, ['PUBLISH', 'news', 'late']);
   await until('the end', 60_000, () => stream.readableEnded);
-  expect(events.replaceAll(':\n\n', '')).toBe(
+  expect(events.replace(/^:\n/gm, '')).toBe(
     'data: psubscribe,n?ws,1\n\ndata: pmessage,n?ws,news,é\\n\\ndata: forged\n\n',
   );
 });

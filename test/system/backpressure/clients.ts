@@ -136,7 +136,7 @@ export class TcpClient {
   }
 }
 
-const withoutHeartbeats = (events: Buffer): Buffer => Buffer.from(events.toString().replace(/^:\n\n/gm, ''));
+const withoutHeartbeats = (events: Buffer): Buffer => Buffer.from(events.toString().replace(/^:\n/gm, ''));
 
 /** Sends a request on a new connection, and checks the response's body. `onBody` is called when that begins. */
 export async function post(port: number, path: string, body: Bytes, reply: Bytes, onBody = () => {}): Promise<void> {
