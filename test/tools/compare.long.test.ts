@@ -1,10 +1,13 @@
 /** `npm run bench:compare` as users run it, with servers of its own and without the programs of others. */
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, it } from 'vitest';
+import { outputOf } from '../../tools/compare/programs.js';
 import { root } from '../support/sources.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'distributed-compare-'));
@@ -26,6 +29,14 @@ it('bench:compare measures the installed servers, and says how to install the mi
   const again = await compare('--from', join(directory, 'report.json'));
   expect(again.stdout).toBe(stdout);
   expect(readFileSync(join(directory, 'report.json'), 'utf8')).toBe(json);
+});
+
+it('bench:compare keeps reading from its servers while a load generator runs', async () => {
+  const server = createServer((socket) => socket.on('data', () => socket.end('+PONG\r\n'))).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const output = await outputOf('redis-cli', ['-p', `${(server.address() as AddressInfo).port}`, 'PING']);
+  server.close();
+  expect(output).toBe('PONG\n');
 });
 
 it('bench:compare measures new nodes, a new leader, fixed rates and a snapshot', async () => {

@@ -1,5 +1,5 @@
 /** Finds third-party programs on the PATH, and loads packages that are not our dependencies. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { delimiter, join } from 'node:path';
@@ -49,14 +49,19 @@ function versionOf(path: string): string | undefined {
 export const howToInstall = (name: ProgramName): string =>
   `${name} is not on the PATH (Debian: apt-get install ${packages[name]}; conda-forge has it too)`;
 
-/** Runs the program to its end. Returns what it printed. */
-export function outputOf(name: ProgramName, args: readonly string[], input = ''): string {
-  const { stdout, stderr, error } = spawnSync(name, args, { input, encoding: 'utf8' });
-  if (error) throw (error as NodeJS.ErrnoException).code === 'ENOENT' ? new Error(howToInstall(name)) : error;
-  return stdout + stderr;
+/** Runs the program to its end. It must not block this process, because a server stops when nobody reads its output. */
+export function outputOf(name: ProgramName, args: readonly string[], input?: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const child = execFile(name, args, (error, stdout, stderr) => {
+      if (error) reject(error.code === 'ENOENT' ? new Error(howToInstall(name)) : error);
+      else resolve(stdout + stderr);
+    });
+    // A program that ends before it has read its input reports the cause itself.
+    child.stdin!.on('error', () => {}).end(input);
+  });
 }
 
-export const redisCli = ({ host, port }: Address, commands: string): string =>
+export const redisCli = ({ host, port }: Address, commands: string): Promise<string> =>
   outputOf('redis-cli', ['-h', host, '-p', `${port}`], commands);
 
 /** Loads a package from a directory with its own lockfile. `T` declares the part that the caller uses. */

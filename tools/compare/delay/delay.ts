@@ -1,10 +1,11 @@
 /** The delays of a real network and disk, for any server. Two small C programs make them, on Linux, without root. */
+import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Program, type Service, serve } from '../../../src/apps/bench/program.js';
 import { packageFile } from '../../../src/shared/env/package-files.js';
-import { outputOf } from '../programs.js';
+import { howToInstall, programVersion } from '../programs.js';
 
 export interface Delays {
   readonly roundTripMs: number;
@@ -16,8 +17,8 @@ export function compiled(name: string, directory: string): string {
   if (process.platform !== 'linux') throw new Error('delays of network and disk need Linux');
   const path = join(directory, name);
   if (existsSync(path)) return path;
-  const output = outputOf('cc', ['-O2', '-o', path, fileURLToPath(packageFile(`tools/compare/delay/${name}.c`))]);
-  if (!existsSync(path)) throw new Error(`${name}.c does not compile: ${output}`);
+  if (programVersion('cc') === undefined) throw new Error(howToInstall('cc'));
+  execFileSync('cc', ['-O2', '-o', path, fileURLToPath(packageFile(`tools/compare/delay/${name}.c`))]);
   return path;
 }
 
