@@ -163,14 +163,14 @@ it('import and put with a definition do not convert a stored value again', async
 it('--replace keeps the exact deadline of a record, also for its new entries', async () => {
   const { db, users, run } = await withUsers(0);
   await users.insert(userOf(1), { ttlMs: 3_600_000 });
-  const deadlines = async () =>
-    Promise.all((await all(db.keys('app/users#'))).map((key) => db.command('PEXPIRETIME', key)));
-  const before = await deadlines();
+  await db.command('COPY', 'app/users#r/u1', 'witness');
   expect(await run(`${load} --replace`, 'id,email\nu1,new')).toMatchObject({ code: 0 });
-  expect([await users.getBy('email', { email: 'new' }), await deadlines()]).toEqual([
-    { id: 'u1', email: 'new' },
-    before,
-  ]);
+  expect(await users.getBy('email', { email: 'new' })).toEqual({ id: 'u1', email: 'new' });
+  // A script reads all at one instant. Dates of two requests differ if the machine's clock is adjusted in between.
+  const script = "local ttls = {} for i, key in ipairs(KEYS) do ttls[i] = redis.call('PTTL', key) end return ttls";
+  const keys = ['witness', ...(await all(db.keys('app/users#')))];
+  const [ttl, ...ttls] = await db.command<number[]>('EVAL', script, `${keys.length}`, ...keys);
+  expect([ttl! > 0, ttls]).toEqual([true, [-1, ttl, ttl, ttl]]);
   expect((await run(load, '{"id":"a","#expires":"2999-02-30T00:00:00.000Z"}')).stderr).toContain('should be a time');
 });
 

@@ -129,14 +129,16 @@ export class LogTime {
    * such a key never lives longer than requested.
    */
   stamp(term: number): Stamp {
-    // The wall clock is read first, so a pause between the two readings cannot make it seem ahead.
-    const wall = this.#clock.wall();
+    // The wall clock is read on both sides, so a pause between the readings cannot look like a change of the offset.
+    const earliest = this.#clock.wall();
     const now = this.now(term);
+    const latest = this.#clock.wall();
     this.#previousStamp = this.#lastStamp;
     this.#lastStamp = now;
-    const aheadMs = this.#lastStamp + this.#wallOffset - wall;
+    const shown = now + this.#wallOffset;
     // Add 1 ms of slack, because the two clocks tick at different moments.
-    if (aheadMs < 0 || aheadMs > wallJitterMs) this.#wallOffset = wall - this.#lastStamp + 1;
+    if (shown < earliest || shown > latest + wallJitterMs) this.#wallOffset = latest - now + 1;
+    const wall = Math.min(latest, now + this.#wallOffset);
     const wallLead = Math.min(this.#pendingMs, maxLeadMs) || now + this.#wallOffset - wall;
     return { logTime: now, wall: wall + wallLead, wallLead };
   }

@@ -43,6 +43,20 @@ it("the wall time of entries keeps a constant offset from log time, and is never
   }
 });
 
+it.each([1, 3, 50])('a pause of %d ms between two readings of the clocks moves no expiry date', (pauseMs) => {
+  for (let pausedReading = 3; pausedReading < 12; pausedReading++) {
+    let [now, readings] = [0, 0];
+    const read = () => (now += readings++ === pausedReading ? pauseMs : 0);
+    const log = { firstIndex: () => 1, lastIndex: () => 0, term: () => 0, entries: () => [], snapshot: undefined };
+    const time = new LogTime({ monotonic: read, wall: () => 1e12 + read() }, log, () => 0);
+    time.begin(1);
+    readings = 0;
+    const stamps = Array.from({ length: 8 }, () => time.stamp(1));
+    expect(new Set(stamps.map(({ wall, logTime }) => wall - logTime)).size).toBe(1);
+    for (const { wallLead } of stamps) expect([0, 1]).toContain(wallLead);
+  }
+});
+
 describe('the log time of a new leader', () => {
   it("continues from the previous leader's log time at last contact, excluding the time without a leader", () => {
     const { state, time, hears } = setUp();
