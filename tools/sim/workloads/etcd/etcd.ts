@@ -67,7 +67,8 @@ export class Etcd {
     for (let n = 0; n < 2; n++) this.#loop(100, (client) => this.#useRegister(client));
     this.#loop(250, (client) => Promise.all([0, 1, 2].map(() => this.#writeHotKeys(client))));
     this.#loop(300, (client) => this.#readOldRevision(client));
-    this.#loop(300, (client) => this.#holdLease(client));
+    // A fault costs a holder its lease and seconds of waiting, so one holder would seldom see a lease end.
+    for (let n = 0; n < 5; n++) this.#loop(300, (client) => this.#holdLease(client));
     this.#loop(6_000, (client) => client.call('Compact', { revision: this.#acknowledged.at(-20)?.revision ?? 1 }));
     for (const { key, range_end } of [
       prefixOf('etcd/'),
