@@ -27,8 +27,11 @@ export async function checkRecovery(cluster: SimCluster, sick: SimNode, slowDown
   const timeCall = async (): Promise<number> => {
     const beganMs = cluster.now;
     const expected = Math.ceil(++calls / 2);
-    const reply = await (calls % 2 === 1 ? db.increment(key) : db.get(key)).catch(String);
-    return `${reply}` === `${expected}` ? cluster.now - beganMs : Number.NaN;
+    const isWrite = calls % 2 === 1;
+    const reply = Number(await (isWrite ? db.increment(key) : db.get(key)).catch(String));
+    // A read that is retried on another node may see the increments that were called while it waited.
+    const highest = isWrite ? expected : Math.ceil(calls / 2);
+    return reply >= expected && reply <= highest ? cluster.now - beganMs : Number.NaN;
   };
   const medianOver = async (ms: number): Promise<number> => {
     const pending: Promise<number>[] = [];
