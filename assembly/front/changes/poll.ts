@@ -39,7 +39,8 @@ export function pollSlice(request: usize): bool {
     w.after = published();
   }
   const oldestRevision = max(ring.floor, hasDatabases() ? omittedIn(selectedDb(c)) : ring.omitted);
-  if (w.after < oldestRevision) {
+  // An entry that is being applied can overrun the ring. Nobody has missed its changes until it is published.
+  if (w.after < min(oldestRevision, published())) {
     putErrorNumber(localOutcome(), 0, Err.COMPACTED, oldestRevision);
     return sendOutcome(c);
   }

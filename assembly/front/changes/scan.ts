@@ -69,7 +69,9 @@ export function scanRing(w: Watcher): void {
   scan.count = 0;
   scan.first = none<Change>();
   scan.isTruncated = scan.endsWait = false;
-  for (let change = changeAt(w); change && change.revision <= lastRevision; change = nextChange(change)) {
+  // A position at the published revision may be below the ring's floor.
+  const first = w.after < lastRevision ? changeAt(w) : none<Change>();
+  for (let change = first; change && change.revision <= lastRevision; change = nextChange(change)) {
     if (change.revision - 1 != scan.after) {
       scan.after = change.revision - 1;
       scan.skip = 0;

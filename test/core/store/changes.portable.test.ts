@@ -130,6 +130,33 @@ describe('CHANGES', () => {
     expect(slices).toBeGreaterThan(5);
   });
 
+  it('is not compacted by an entry that overruns the ring until that entry is published', () => {
+    const { h, store, slot, now } = started(1024);
+    const [writer, waiter] = [h.open(), h.open()];
+    h.send(writer, `BEGIN\n${times(20_000, (i) => `SET k${i} v\n`).join('')}`);
+    const before = now();
+    h.feed(writer, 'COMMIT\n');
+    h.ingest();
+    h.commit(h.sealEntry()!);
+    const askMeanwhile = (from: number, rest: string) => {
+      h.feed(from, `CHANGES AFTER ${rest}\n`);
+      h.ingest();
+      h.read();
+      h.read();
+      return h.take(from);
+    };
+    const replies: string[] = [];
+    while (store.apply() === 'more' && now() === before) {
+      replies.push(askMeanwhile(slot, 'NOW k'), askMeanwhile(slot, `${before} k`));
+      if (replies.length === 10) expect(askMeanwhile(waiter, 'NOW WAIT 5000 k')).toBe('');
+    }
+    expect(replies.length).toBeGreaterThan(10);
+    expect(new Set(replies)).toEqual(new Set([`{"revision":${before},"changes":[]}\n`]));
+    h.applyAll();
+    h.run();
+    expect(h.take(waiter)).toMatch(`ERR compacted this node has only the changes after revision ${now()};`);
+  });
+
   it('resumes within a revision with SKIP, even on a store with another seed and ring size', () => {
     const [one, other] = [started(), started(3 << 20, 2)];
     const keys = times(3_000, (i) => `${i % 3 === 0 ? 'other' : 'k'}${(i * 7919) % 3_000}`);
