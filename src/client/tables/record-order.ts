@@ -11,7 +11,7 @@ import { perClient } from '../core/per-client.js';
 import type { WriteOptions } from '../db/collections.js';
 import type { AnyDefinition } from './definition.js';
 import { recordKey } from './layout.js';
-import { tooLate } from './problems.js';
+import { remedyForPatch, tooLate } from './problems.js';
 
 type Queue = Set<() => void>;
 export type Write<R> = (options: WriteOptions | undefined) => Promise<R>;
@@ -61,7 +61,8 @@ function turnIn(queue: Queue, engine: Engine, table: AnyDefinition, options: Wri
       leave();
       resolve(deadlineMs - engine.now());
     };
-    const timer = Number.isFinite(timeoutMs) ? engine.after(timeoutMs, () => leave(tooLate(table))) : undefined;
+    const giveUp = (): void => leave(tooLate(table, remedyForPatch));
+    const timer = Number.isFinite(timeoutMs) ? engine.after(timeoutMs, giveUp) : undefined;
     const stopListening = signal && onAbort(signal, () => leave(cancelled(signal)));
     queue.add(begin);
   });

@@ -46,6 +46,18 @@ it('a write that waits keeps its deadline and its signal, and then writes nothin
     expect(await last).toMatchObject({ note: 'first, last' });
   }));
 
+it("a write that is awaited in its record's patch function is named as a cause of the timeout", () =>
+  onOneNode(async ({ db }) => {
+    const users = db.table(Users);
+    await users.insert(userOf(1));
+    const named = { code: 'timeout', message: expect.stringMatching(/must not await a write of the same record/) };
+    const patch = (timeoutMs: number) => () => users.put(userOf(1), { timeoutMs }).then(() => ({ note: 'never' }));
+    await expect(users.update('u1', patch(50))).rejects.toMatchObject(named);
+    await expect(users.update('u1', patch(60_000), { timeoutMs: 1_000 })).rejects.toMatchObject(named);
+    await users.put(userOf(1));
+    await expect(users.upsert('id', userOf(1), patch(60_000), { timeoutMs: 1_000 })).rejects.toMatchObject(named);
+  }));
+
 function withResolvers() {
   let resolve = (): void => {};
   const promise = new Promise<void>((done) => {
