@@ -14,9 +14,9 @@ const output = 'release';
 
 const usage = `npm run release -- [flags]
 
-Checks the committed tree, in about an hour on two cores. If every stage passes, ${output}/ gets the tarball, the chart,
-SHA256SUMS and NOTES.md. It publishes nothing. It needs Linux, root and the Git history. The output of each stage is in
-${logDirectory}/.
+Checks the committed tree, in one to two hours on two cores. If every stage passes, ${output}/ gets the tarball, the
+chart, SHA256SUMS and NOTES.md. It publishes nothing. It needs Linux, root and the Git history. The output of each
+stage is in ${logDirectory}/.
 
   --bail            stop at the first stage that fails, instead of running all
   --seed N          the first seed, to repeat an earlier run (default: a random one)
