@@ -28,6 +28,8 @@ export const CHANGE_EXPIRE: u32 = 2;
 export const CHANGE_TOUCH: u32 = 3;
 export const CHANGE_FLUSH: u32 = 4;
 export const CHANGE_EVICT: u32 = 5;
+/** A CHANGE_SET whose value is erased. */
+export const CHANGE_ERASED: u32 = 6;
 /** Change type for a write to a collection or large string: this base plus the client-visible type. */
 export const CHANGE_HEAD_BASE: u32 = 8;
 /**
@@ -286,6 +288,12 @@ function countAge(bytes: u32): void {
 /** Segment number `i`, from the oldest. */
 function segmentAt(i: u32): Segment {
   return changetype<Segment>(ring.segments + ((ring.first + i) % ring.maxSegments) * SEGMENT_ENTRY);
+}
+
+/** Turns a CHANGE_SET into a CHANGE_ERASED of the same size. */
+export function eraseValue(change: Change): void {
+  memory.fill(change.key + change.keyLength, 0, change.valueLength);
+  change.keyWord |= CHANGE_ERASED << TYPE_SHIFT;
 }
 
 // ---- reading

@@ -11,6 +11,7 @@
  */
 import * as command from './command';
 import { Err } from '../errors';
+import { countedHistories, extraCopies, overheadOf } from './history-growth';
 import * as list from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
 import { committedKind, freedBy, growthError, isKeptByHistory, liveIn, recordIn } from './records';
@@ -28,7 +29,7 @@ import { logicalSize } from '../../table/record';
 import { growSome, locate } from '../../table/table';
 import { newest, nextRevision, removeRecord } from '../../table/version';
 import { asOperation } from './step-format';
-import { residentSize } from '../../table/resident';
+import { residentOf, residentSize } from '../../table/resident';
 import { asCheck } from './data-format';
 
 /** Progress of the current COMMIT. The range comparison state follows it in memory (range.ts). */
@@ -147,14 +148,14 @@ function endChecks(at: u32, place: u32): void {
 }
 
 /**
- * Whether the operations from `first` have no RANGE, and fit the limits even if they free nothing. That needs no
- * lookup. Invariant: a record's resident size is at most its logical size.
+ * Whether the operations from `first` have no RANGE and no history, and fit the limits even if they free nothing.
+ * That needs no lookup. Invariant: a record's resident size is at most its logical size.
  */
 function cannotFail(first: u32): bool {
   if (state.end - first > MAX_ESTIMATED_BYTES) return false;
   let maxGrowth: i64 = 0;
   for (let p = first; p != state.end; p += operationBytes(p)) {
-    if (isRange(p)) return false;
+    if (isRange(p) || countedHistories(p + HEAD, asOperation(p).keyLength) != 0) return false;
     maxGrowth += <i64>logicalSize(asOperation(p).keyLength + asOperation(p).valueLength);
   }
   return growthError(maxGrowth, maxGrowth, 0) == 0;
@@ -251,6 +252,13 @@ function measureWindow(at: u32): i32 {
       state.residentGrowth += <i64>residentSize(keyLen, dataBytes - keyLen) - <i64>residentFreedBy(recordIn(slot));
       const keepsHead = ((<u32>asOperation(p).flags) & OpFlag.KEEP_TYPE) != 0 && !isKeptByHistory(recordIn(slot));
       growth += <i64>logicalSize(dataBytes) - <i64>(keepsHead ? sizeOf(recordIn(slot)) : freedBy(recordIn(slot)));
+      const histories = countedHistories(p + HEAD, keyLen);
+      if (histories != 0) {
+        const hasTtl = ((<u32>asOperation(p).flags) & OpFlag.TTL) != 0;
+        const copies = extraCopies(histories, recordIn(slot), p + HEAD + keyLen, dataBytes - keyLen, hasTtl);
+        growth += overheadOf(histories, keyLen) + copies * <i64>sizeOf(recordIn(slot));
+        state.residentGrowth += overheadOf(histories, keyLen) + copies * <i64>residentOf(recordIn(slot));
+      }
     }
     p += operationBytes(p);
   }

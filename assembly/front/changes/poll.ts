@@ -40,16 +40,14 @@ export function pollSlice(request: usize): bool {
   }
   const oldestRevision = max(ring.floor, hasDatabases() ? omittedIn(selectedDb(c)) : ring.omitted);
   // An entry that is being applied can overrun the ring. Nobody has missed its changes until it is published.
-  if (w.after < min(oldestRevision, published())) {
-    putErrorNumber(localOutcome(), 0, Err.COMPACTED, oldestRevision);
-    return sendOutcome(c);
-  }
+  if (w.after < min(oldestRevision, published())) return refuseCompacted(c, oldestRevision);
   const isAhead = w.after + min(w.skip, 1) > published();
   if (isAhead && isConfirmed && front.readsAreStale == 0) {
     putErrorNumber(localOutcome(), 0, Err.NOT_REACHED, published());
     return sendOutcome(c);
   }
   scanRing(w);
+  if (scan.erased != 0) return refuseCompacted(c, scan.erased);
   const isTimedOut = w.deadline <= front.now;
   w.hasChange = false;
   if (scan.count != 0) {
@@ -67,6 +65,11 @@ export function pollSlice(request: usize): bool {
   // With `--read stale`, only a read that shows time asks the leader.
   if (isAhead) front.gatheringTime = 1;
   return requestBarrier(c, w);
+}
+
+function refuseCompacted(c: Connection, oldestRevision: u64): bool {
+  putErrorNumber(localOutcome(), 0, Err.COMPACTED, oldestRevision);
+  return sendOutcome(c);
 }
 
 function park(w: Watcher): bool {

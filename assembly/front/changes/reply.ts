@@ -42,7 +42,7 @@ function typeMessage(change: ring.Change): u32 {
 
 function nameOf(type: u32): u64 {
   if (type >= ring.CHANGE_HEAD_BASE) return ascii('modify');
-  if (type == ring.CHANGE_SET) return ascii('set');
+  if (type == ring.CHANGE_SET || type == ring.CHANGE_ERASED) return ascii('set');
   // CHANGES has no kind of its own for an eviction.
   if (type == ring.CHANGE_DELETE || type == ring.CHANGE_EVICT) return ascii('delete');
   if (type == ring.CHANGE_EXPIRE) return ascii('expire');

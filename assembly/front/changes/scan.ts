@@ -7,7 +7,7 @@ import { firstPrefixOf } from './prefixes';
 import { Watcher } from './watcher';
 import { F_SCAN, OWN } from '../../layout';
 import { none } from '../../memory/memory';
-import { Change, CHANGE_FLUSH, CHANGE_TOUCH, changeAfter, nextChange } from '../../table/ring';
+import { Change, CHANGE_ERASED, CHANGE_FLUSH, CHANGE_TOUCH, changeAfter, nextChange } from '../../table/ring';
 import { published } from '../../table/version';
 
 /** The result of the last scan. */
@@ -15,6 +15,8 @@ import { published } from '../../table/version';
 export class Scan {
   /** The position at which the scan ended. */
   after: u64;
+  /** The last revision in which the watcher would get an erased value, or 0. */
+  erased: u64;
   skip: u32;
   /** The number of changes for the watcher, and the first of them. */
   count: u32;
@@ -66,6 +68,7 @@ export function scanRing(w: Watcher): void {
   let examinedCount: u32 = 0;
   scan.after = w.after;
   scan.skip = w.skip;
+  scan.erased = 0;
   scan.count = 0;
   scan.first = none<Change>();
   scan.isTruncated = scan.endsWait = false;
@@ -84,6 +87,7 @@ export function scanRing(w: Watcher): void {
     scan.skip++;
     if (!matches) continue;
     if (count++ == 0) scan.first = change;
+    if (change.type == CHANGE_ERASED && w.hasValues) scan.erased = change.revision;
     if (change.type != CHANGE_TOUCH) scan.endsWait = true;
   }
   front.keysExamined += examinedCount / CHANGES_PER_KEY;

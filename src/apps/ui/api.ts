@@ -244,6 +244,9 @@ export interface DeclaredHistory {
   readonly database: number;
   readonly prefix: Bytes;
   /** 0 if there is no age limit. */
+  /** `kept` or `window`. */
+  readonly kind: string;
+  readonly except: readonly Bytes[];
   readonly keepMs: number;
   readonly maxBytes: number;
   readonly bytes: number;

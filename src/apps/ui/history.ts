@@ -39,7 +39,12 @@ const transitionOf = (stored: StoredChange | StoredDifference): Transition => ({
 });
 
 export const readHistories = async (core: Core): Promise<DeclaredHistory[]> =>
-  (await declarations(core.read.bind(core))).map((one) => ({ ...one, prefix: textOf(one.prefix) }));
+  (await declarations(core.read.bind(core))).map((one) => ({
+    ...one,
+    prefix: textOf(one.prefix),
+    kind: `${one.kind}`,
+    except: one.except.map(textOf),
+  }));
 
 export async function readVersions(core: Core, key: Bytes, before: number | undefined): Promise<VersionPage | null> {
   try {

@@ -29,9 +29,11 @@ export const moment = (text: string): number => momentAt(text, Date.now());
 
 export const whenForm = 'a revision, a date such as 2030-01-31T14:04Z, or a period such as "2h ago"';
 
-/** Parses a revision, or else a moment that has passed. */
+/** Parses a revision, or else a moment that has passed. A period counts from the cluster's clock. */
 export function when(text: string): Moment {
   if (/^\d{1,15}$/.test(text.trim())) return Number(text);
+  const agoMs = parsePeriod(text.trim().replace(/ ago$/, ''));
+  if (agoMs !== undefined) return { agoMs };
   const ms = momentAt(text, Date.now(), whenForm);
   if (ms > Date.now()) throw new InvalidArgumentError(`It lies in the future; it is ${new Date().toISOString()} now.`);
   return new Date(ms);

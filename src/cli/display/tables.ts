@@ -153,7 +153,9 @@ function timeOf(unixSeconds: Json): Cell {
 
 /** A date of HISTORY is in Unix ms, and a list stands for contents that are not kept. */
 function historyField(name: string, json: Json): [name: string, json: Json] {
-  if (name !== 'date' && name !== 'oldestDate') return [name, Array.isArray(json) ? `(${json}, not kept)` : json];
+  if (Array.isArray(json) && name !== 'except')
+    return [name, `${json}` === 'erased' ? '(erased)' : `(${json}, not kept)`];
+  if (name !== 'date' && name !== 'oldestDate') return [name, json];
   const ms = numberOf(json);
   return [
     name === 'date' ? 'time UTC' : 'oldest UTC',

@@ -10,6 +10,7 @@ export const scopeText = (prefix: string, db: number | undefined): string =>
 
 /** Parentheses mark what is no value, so a value that begins with one is quoted. */
 export function valueText(value: NonNullable<StoredValue>): string {
+  if (!Buffer.isBuffer(value) && `${value}` === 'erased') return paint('dim', '(erased)');
   if (!Buffer.isBuffer(value)) return paint('dim', `(${quoteIfAmbiguous(`${value}`)}, not kept)`);
   const text = textOf(value);
   return text.startsWith('(') ? quoted(text) : quoteIfAmbiguous(text);

@@ -2,7 +2,7 @@
 export const historyForms = [
   ['LIST', '', 'Lists the prefixes that have a history. distributed history add declares one.'],
   ['KEY', 'key [BEFORE revision] [LIMIT n]', 'Lists the changes of a key with date and author, newest first.'],
-  ['DATE', 'key unix-ms', 'Returns the revision at a date.'],
+  ['DATE', 'key unix-ms [AGO]', 'Returns the revision at a date, or so many milliseconds ago.'],
   ['RANGE', 'from to revision [LIMIT n]', 'Lists the keys of a range as they were at a revision.'],
   ['CHANGES', 'from to revision [KEY last] [LIMIT n]', 'Lists the changes after a revision, oldest first.'],
   [

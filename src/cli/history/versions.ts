@@ -45,6 +45,7 @@ async function* pagesAsOf(core: Core, range: KeyRange, moment: Moment) {
 
 function contentsOf(key: Buffer, value: StoredValue): Buffer {
   if (Buffer.isBuffer(value)) return value;
+  if (`${value}` === 'erased') throw new CliError(`this value of the key ${quoted(textOf(key))} is erased`);
   throw new CliError(`the key ${quoted(textOf(key))} was a ${value} whose contents are not kept; use a backup`);
 }
 
@@ -60,6 +61,6 @@ export async function* rowsAsOf(core: Core, prefix: string, moment: Moment, hasV
   for await (const { entries } of pagesAsOf(core, prefixRange(prefix), moment))
     yield entries.flatMap(([key, value]): [key: Buffer, value?: Buffer][] => {
       if (!hasValues) return [[key]];
-      return Buffer.isBuffer(value) || `${value}` === 'string' ? [[key, contentsOf(key, value)]] : [];
+      return Buffer.isBuffer(value) || /^(string|erased)$/.test(`${value}`) ? [[key, contentsOf(key, value)]] : [];
     });
 }

@@ -22,10 +22,11 @@ export function warnOfPattern(prefix: string): void {
 
 /** Formats a JSON line. As in an export, non-UTF-8 bytes are base64-encoded in a field named `…Base64`. */
 export function jsonLine(
-  fields: Readonly<Record<string, Buffer | string | number | boolean | null | undefined>>,
+  fields: Readonly<Record<string, Buffer | string | string[] | number | boolean | null | undefined>>,
 ): string {
   const parts = Object.entries(fields).flatMap(([name, value]) => {
     if (value === undefined) return [];
+    if (Array.isArray(value)) return `"${name}":[${value.map((text) => quoted(text))}]`;
     if (Buffer.isBuffer(value) && !isUtf8(value)) return `"${name}Base64":"${value.toString('base64')}"`;
     return `"${name}":${Buffer.isBuffer(value) || typeof value === 'string' ? quoted(value.toString()) : value}`;
   });

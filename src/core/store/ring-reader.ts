@@ -10,6 +10,8 @@ const HEAD_BYTES = 16;
 const TYPE_SHIFT = 26;
 /** Flag for a write that replaced an expired key. The expiry is visited first. */
 const AFTER_EXPIRY = 32;
+/** The type of a write whose value is erased. */
+const ERASED = 6;
 
 export class RingReader {
   readonly #kernel: Kernel;
@@ -40,8 +42,8 @@ export class RingReader {
     ) {
       const typeAndLength = u32[at / 4 + 2]!;
       const [code, length] = [typeAndLength >>> TYPE_SHIFT, typeAndLength & ((1 << TYPE_SHIFT) - 1)];
-      const type = code & ~AFTER_EXPIRY;
-      const hasExpiry = code !== type && (typeMask & (1 << ChangeType.expire)) !== 0;
+      const type = (code & ~AFTER_EXPIRY) === ERASED ? ChangeType.set : code & ~AFTER_EXPIRY;
+      const hasExpiry = (code & AFTER_EXPIRY) !== 0 && (typeMask & (1 << ChangeType.expire)) !== 0;
       if (!hasExpiry && (typeMask & (1 << type)) === 0) continue;
       const key = bytes.latin1Slice(at + HEAD_BYTES, at + HEAD_BYTES + length);
       const revision = u32[at / 4]! + u32[at / 4 + 1]! * 2 ** 32;

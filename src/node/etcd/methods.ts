@@ -73,7 +73,7 @@ export const methods: readonly Method[] = [
     types.CompactionRequest,
     types.Headed,
     async ({ cluster, client }, request: { revision: Int64 }) => {
-      const { after } = await cluster.execute(client, ['compact', numberOf(request.revision)]);
+      const { after } = await cluster.compact(client, numberOf(request.revision));
       return { header: cluster.header(after) };
     },
   ),

@@ -120,7 +120,7 @@ describe('reading', () => {
       for (const asOf of [0, new Date(0), revision + 100])
         await expect(history.get('p/a', asOf)).rejects.toMatchObject(rejection('compacted'));
       for (const asOf of [-1, 1.5, new Date(Number.NaN), JSON.parse('"2h ago"')])
-        expect(() => history.list('p/', asOf)).toThrow(/asOf must be a revision or a valid Date/);
+        expect(() => history.list('p/', asOf)).toThrow(/asOf must be a revision, a valid Date or/);
       expect(() => history.revert('p/', revision, { ifUnchanged: JSON.parse('{}').until })).toThrow(/ifUnchanged/);
       expect(() => history.add('q/', JSON.parse('{"keep":"30d"}'))).toThrow(/no option 'keep'/);
       expect(() => history.add('q'.repeat(256))).toThrow(/at most 255 bytes/);

@@ -59,18 +59,25 @@ export function HistoryView({ isShown, place, go }: ViewProps) {
   );
 }
 
-const declared = ({ database: db, prefix, keepMs, maxBytes, bytes, oldestDate }: DeclaredHistory) => (
+const declared = ({ database: db, prefix, kind, except, keepMs, maxBytes, bytes, oldestDate }: DeclaredHistory) => (
   <li>
     <p>
       <a href={(db === database ? '' : `?db=${db}`) + hashOf('History', { typed: toInput(prefix) })}>
         {prefix === '' ? 'All keys' : <Text bytes={prefix} />}
       </a>
+      {except.map((one, at) => (
+        <span class="muted">
+          {at === 0 ? ' except ' : ', '}
+          <Text bytes={one} />
+        </span>
+      ))}
       {db !== database && <span class="muted"> in database {db}</span>}
     </p>
     <dl>
       <Figure label="Size">
         {size(bytes)} of {size(maxBytes)}
       </Figure>
+      <Figure label="Kind">{kind === 'window' ? 'window: shrinks when memory is short' : kind}</Figure>
       <Figure label="Age limit">{keepMs === 0 ? 'none' : duration(keepMs)}</Figure>
       <Figure label="Oldest change">{oldestDate === null ? '–' : dateTime(oldestDate)}</Figure>
     </dl>

@@ -8,6 +8,7 @@ import { Block, Disclosure, Loading, Notice, Pager, Text } from './parts.js';
 
 export function Kept({ value }: { readonly value: KeptValue }) {
   if (value === null) return <i class="muted">absent</i>;
+  if ('type' in value && value.type === 'erased') return <i class="muted">erased</i>;
   if ('type' in value) return <i class="muted">a {value.type} whose contents are not kept</i>;
   return <Block bytes={value.isCut ? `${value.text}…` : value.text} />;
 }

@@ -19,6 +19,7 @@ import { isString } from '../collections.js';
 import { type LiveRecord, logicalSize } from '../store.js';
 import type { Texts } from '../texts.js';
 import type { EntryView } from './entry-view.js';
+import { newValueOf } from './history.js';
 import { resolveLargeString } from './large.js';
 import type { Table } from './table.js';
 import { parseInteger } from './text.js';
@@ -130,7 +131,7 @@ export class Steps {
     let growth = this.wipes ? -table.wipeableBytes : 0;
     for (const [key, state] of this.states) {
       if (!this.wipes) growth -= table.freedBy(key, table.record(key), isHead(state) ? undefined : trashCredit);
-      if (state !== undefined) growth += logicalSize(key.length, state.value.length);
+      growth += table.addedBy(key, this.wipes ? undefined : table.record(key), state && newValueOf(state), logicalSize);
     }
     return growth;
   }
@@ -140,7 +141,7 @@ export class Steps {
     const { table, wipes } = this;
     let growth = wipes ? table.systemBytes - table.residentBytes : 0;
     for (const [key, state] of this.states)
-      growth += table.residentChange(key, wipes ? undefined : table.record(key), state?.value.length ?? -1);
+      growth += table.residentChange(key, wipes ? undefined : table.record(key), state && newValueOf(state));
     return growth;
   }
 

@@ -11,7 +11,7 @@ import { leafBytes, Rope } from '../../../shared/base/rope.js';
 import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
 import type { Item, Keyspace } from '../keyspace.js';
 import { Contents, emptyHead } from './collection.js';
-import { emptyField, entryOf, sequenceField } from './entries.js';
+import { emptyField, entryOf, sequenceField, u32At } from './entries.js';
 import { Sequence } from './sequence.js';
 
 /** Strings this short always stay inline, because the kernel never parses a large string as an integer. */
@@ -36,6 +36,15 @@ export const lengthOf = (keyspace: Keyspace, item: Item | undefined): number =>
 
 /** The key of the page with the nth part of a large string. */
 export const partKey = ({ value }: Item, n: number): string => pageKey(value.slice(0, ID_BYTES), 1 + n);
+
+/** The large string of a head, for a reader that has no Keyspace. */
+export function joinPages(head: string, pageOf: (key: string) => string | undefined): string {
+  const id = head.slice(0, ID_BYTES);
+  const length = u32At(pageOf(pageKey(id, 0))!, 0);
+  let text = '';
+  for (let number = 1; text.length < length; number++) text += pageOf(pageKey(id, number))!;
+  return text;
+}
 
 /** Returns the bytes in [from, to), clamped to the string's length. */
 export function sliceOf(keyspace: Keyspace, item: Item | undefined, from: number, to: number): string {

@@ -1,11 +1,10 @@
 /** Runs REVERT: reserves its range, and turns the keys that differ into the pieces of a chain, as flush.ts does. */
 
-import { changeOverhead } from '../../../core/store/history.js';
 import type { Effect } from '../../../core/store/rounds.js';
-import { logicalSize } from '../../../core/store/store.js';
 import type { Denial } from '../../../shared/protocol/permissions.js';
 import { denialOf } from '../../commands/commands.js';
 import { noEvents, withEvent } from '../../commands/events.js';
+import { chainGrowth } from '../../commands/history/growth.js';
 import { Revert } from '../../commands/history/revert.js';
 import { deniedFailure } from '../../commands/history/scope.js';
 import type { Source } from '../../commands/keyspace.js';
@@ -29,7 +28,7 @@ export function revert(attempt: Attempt, records: Source, revision: number, budg
     for (const [key, state] of plan.writes()) {
       touched.keys++;
       if (limits.eventClasses.includes(state ? '$' : 'g')) events = withEvent(events, state ? 'set' : 'del', key);
-      if (state) growth += logicalSize(key.length, state.value.length) + changeOverhead(key.length);
+      if (state) growth += chainGrowth(limits.history, key, state.value.length, records.read(key, 0)?.value.length);
       if (growth > limits.commitBytes) {
         const remedy = `nothing was done; revert a part of the keys at a time${commitRemedy(limits)}`;
         throw new Failure(`ERR too-large REVERT of more than ${limits.commitBytes} bytes; ${remedy}`);

@@ -162,9 +162,13 @@ export async function answerClient(
 
 function describeHistoryRequest(request: HistoryRequest): string {
   const { action, database = 0, prefix = '' } = request;
-  const limits = action === 'add' ? ` KEEP ${request.keepMs ?? 0} SIZE ${request.maxBytes ?? 0}` : '';
-  const details = action === 'trim' ? ` BEFORE ${request.before}` : limits;
-  return `HISTORY ${action.toUpperCase()} ${database}${details} ${JSON.stringify(Buffer.from(prefix, 'base64').toString())}`;
+  const quoted = (base64: string): string => JSON.stringify(Buffer.from(base64, 'base64').toString());
+  const words = ['HISTORY', action.toUpperCase(), database];
+  if (action === 'trim') words.push('BEFORE', request.before, ...(request.isOneKey ? ['KEY'] : []));
+  if (action !== 'add') return [...words, quoted(prefix)].join(' ');
+  words.push('KEEP', request.keepMs === 0 ? 'FOREVER' : (request.keepMs ?? 0), 'SIZE', request.maxBytes ?? 0);
+  const except = request.except?.flatMap((one) => ['EXCEPT', quoted(one.prefix)]) ?? [];
+  return [...words, ...(request.isWindow ? ['WINDOW'] : []), quoted(prefix), ...except].join(' ');
 }
 
 /** Whether the request keeps its connection open to stream data after the answer. */
