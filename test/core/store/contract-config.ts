@@ -50,7 +50,7 @@ function configTests(make: MakeHarness): void {
     expect(load(other.store, take(h.store))).toBe('ok');
     expect(other.store.system('version')).toEqual(Uint8Array.from(u64(300n)));
     expect(() => h.store.configRecord({ version: 0 })).toThrow('the version must be an integer from 1');
-    expect(h.store.versions).toEqual({ oldest: 1, newest: 14 });
+    expect(h.store.versions).toEqual({ oldest: 1, newest: 15 });
   });
 
   test('set users and scripts without changing the memory limit', () => {
