@@ -34,6 +34,10 @@ interface Expected {
   };
   readonly jobs?: Readonly<Record<'stream' | 'group' | 'dead' | 'error' | 'waiting', string> & { texts: string[] }>;
   readonly coordination?: Readonly<Record<'lock' | 'semaphore' | 'lease' | 'first' | 'second' | 'token', string>>;
+  readonly history?: {
+    readonly replies: Readonly<Record<string, string>>;
+    readonly leased: readonly { key: string }[];
+  };
   readonly version: number;
   readonly user?: { readonly name: string; readonly password: string; readonly reads: string };
   readonly ruled?: {
@@ -195,6 +199,16 @@ async function expectHistory(node: NodePlace): Promise<void> {
   await db.close();
 }
 
+/** A history that was declared before there were windows is kept, and etcd's leases still have their keys. */
+async function expectOldHistory(node: NodePlace, { history }: Expected): Promise<void> {
+  if (!history) return;
+  const db = connectTo(node);
+  const keys = history.leased.map(({ key }) => atob(key));
+  expect(await db.command('HISTORY', 'LEASED', ...keys)).toEqual(keys);
+  expect(await db.history.prefixes()).toContainEqual(expect.objectContaining({ prefix: 'h/', kind: 'kept' }));
+  await db.close();
+}
+
 /** As `redis-cli` prints a reply into a pipe. */
 const printed = (value: RespValue): string => (Array.isArray(value) ? value.map(printed).join('\n') : `${value ?? ''}`);
 
@@ -208,7 +222,7 @@ async function expectCollections({ port }: NodePlace, expected: Expected): Promi
     redis.send(request(...words));
     return respValue(await redis.reply())!.value;
   };
-  for (const [command, digest] of Object.entries({ ...replies, ...functions }))
+  for (const [command, digest] of Object.entries({ ...replies, ...functions, ...expected.history?.replies }))
     expect(sha1(Buffer.from(printed(await ask(command)).trim(), 'latin1')), command).toBe(digest);
   for (const [command, dates] of Object.entries(fields)) {
     const found = (await ask(command)) as number[];
@@ -243,6 +257,7 @@ it.each(
     expect(await client.once(2, ['INCR', 'once'])).toEqual(answer(count + 1n));
     client.close();
     if (store === 'wasm') await expectHistory(node);
+    await expectOldHistory(node, expected);
     await node.kill();
     await node.start();
     const again = await Client.connect(node.address);

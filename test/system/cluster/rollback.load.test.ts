@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type Db } from '../../../src/client/client.js';
-import { MIN_WRITE_VERSION } from '../../../src/shared/protocol/data-versions.js';
+import { HISTORY_VERSION } from '../../../src/shared/protocol/data-versions.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../../src/shared/protocol/resp-client.js';
 import { RespConnection } from '../../redis/play.js';
 import { Cluster, hangMs, type NodePlace, runProgram, until } from '../../support/cluster.js';
@@ -18,6 +18,8 @@ import { TicketLoad } from './ticket-load.js';
 type Application = ShopLoad | TicketLoad;
 
 const writesPerPhase = 500;
+/** From data version 15 on, a renewal would share it. */
+const longValue = 'v'.repeat(300);
 
 /** Sends the commands as one pipeline. */
 async function ask(node: NodePlace, lines: readonly string[]): Promise<RespValue[]> {
@@ -49,6 +51,9 @@ async function createData(node: NodePlace, name: string): Promise<void> {
     `SADD %:set ${members}`,
     'ZUNIONSTORE %:sorted 1 %:set',
     'PFADD %:count a b c',
+    `SET %:renewed ${longValue}`,
+    'EXPIRE %:renewed 100000',
+    'SET %:renewed new',
     'CLIENT LIST',
   ].map((line) => line.replaceAll('%', name));
   expect((await ask(node, lines)).filter((reply) => reply instanceof Failure)).toEqual([]);
@@ -72,6 +77,9 @@ async function verifyData(node: NodePlace, name: string): Promise<void> {
     'LINDEX %:list 1500': '1500',
     'ZINTERCARD 2 %:set %:sorted': 2_000,
     'PFCOUNT %:count': 3,
+    'HISTORY KEY %:renewed': expect.arrayContaining([
+      ['new', longValue, longValue].map((value) => expect.arrayContaining([value, 'default'])),
+    ]),
   };
   const lines = Object.keys(expected).map((line) => line.replaceAll('%', name));
   expect(await ask(node, lines), `${name} on node ${node.id}`).toEqual(Object.values(expected));
@@ -147,10 +155,13 @@ async function awaitSnapshots(cluster: Cluster): Promise<void> {
 it('a cluster running the last release loses no write in an upgrade and rollback under load', async () => {
   const oldDirectory = await buildLastRelease();
   const old = join(oldDirectory, 'dist/cli/main.js');
-  const heldVersion = MIN_WRITE_VERSION;
+  const heldVersion = HISTORY_VERSION;
   const env = { DISTRIBUTED_MAX_DATA_VERSION: `${heldVersion}` };
   const cluster = await Cluster.start({ program: old, env, steady: true, args: ['--snapshot-log-bytes', '64KiB'] });
   onTestFinished(() => cluster.stop());
+  await until('the history is declared', hangMs, async () => {
+    return (await runProgram(['history', 'add', 'app', '--at', cluster.nodes[0]!.address])).code === 0;
+  });
   const applications = await startApplications(cluster, oldDirectory);
   const load = startLoad(cluster, applications);
   const names: string[] = [];

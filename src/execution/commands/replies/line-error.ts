@@ -37,7 +37,7 @@ const codeByRespCode: ReadonlyMap<string, string> = new Map([
 const sharedCodes = [
   ...['session', 'order', 'unsupported', 'too-large'].map((code) => `ERR ${code} `),
   ...['timeout', 'stopping', 'lost'].map((code) => `UNKNOWN ${code} `),
-  ...['ERR no-history ', 'ERR compacted this history ', 'ERR conflict this range '],
+  ...['ERR no-history ', 'ERR compacted this history ', 'ERR compacted the old value ', 'ERR conflict this range '],
 ];
 
 /** These codes describe the node or the session. Most make a client send the command again. */

@@ -25,6 +25,8 @@ interface Declared {
   bytes: number;
   floor: number;
   oldestDate: number | null;
+  kind: string;
+  except: string[];
 }
 
 /** A map of RESP2 as an object. An error stays its text, so that an expectation shows it. */

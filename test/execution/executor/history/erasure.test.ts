@@ -1,0 +1,124 @@
+/** A trim of one key or of a prefix erases old values in every history, and nothing else. */
+import { expect, it } from 'vitest';
+import { declarationsIn, historyEnd, historyMark } from '../../../../src/core/store/history.js';
+import type { SimCluster } from '../../../../src/testing/sim/cluster.js';
+import type { Command } from '../../../node/server/clients/raw-client.js';
+import { connect, storeOf } from './support.js';
+import { both, done, times } from './two-histories.js';
+
+const erased = ['erased'];
+const secret = 'hunter2'.repeat(50);
+
+/** The number of records of history, on all nodes, that have the secret once all erasures have ended. */
+async function copiesOfSecret(cluster: SimCluster): Promise<number> {
+  const stores = () => cluster.nodes.filter(({ running }) => running).map(storeOf);
+  await cluster.until(() => stores().every((store) => declarationsIn(store).erasures.length === 0));
+  await cluster.sleep(1_500);
+  const values = stores().flatMap((store) =>
+    store.keys(historyMark, historyEnd, 1e6, 0).map((key) => store.read(key, 0)!.value),
+  );
+  return values.filter((value) => value.includes(secret)).length;
+}
+
+it('erases the old values of one key in both histories, and keeps its authors and its neighbours', async () => {
+  const { cluster, history, ask, call, versions, revision, stateAt, list, expectAgreement } = await both();
+  await ask('SET h/pw first', 'SET h/pw_hint a', ['SET', 'h/pw', secret], 'EXPIRE h/pw 1000', 'EXPIRE h/pw 2000');
+  const leaked = await revision();
+  await ask('SET h/pw_hint b', 'SET h/pw new');
+  const before = await revision();
+  await ask('SET h/pw newer');
+  const floors = (await list()).map(({ floor }) => floor);
+  expect(await copiesOfSecret(cluster)).toBe(6);
+  expect(await history('h/pw', { action: 'trim', isOneKey: true, before })).toEqual(done);
+  const expectErased = async () => {
+    const changes = await versions('h/pw');
+    expect(changes.map(({ previous }) => previous)).toEqual(['new', erased, erased, erased, erased, null]);
+    expect(new Set(changes.map(({ author }) => author))).toEqual(new Set(['default']));
+    expect(await stateAt(leaked)).toEqual({ 'h/pw': erased, 'h/pw_hint': 'a' });
+    expect(await stateAt(before)).toEqual({ 'h/pw': 'new', 'h/pw_hint': 'b' });
+    await expect(call('Range', { key: 'h/pw', revision: leaked })).rejects.toThrow(/compacted/);
+    expect((await call('Range', { key: 'h/pw_hint', revision: leaked })).kvs).toMatchObject([{ value: 'a' }]);
+  };
+  await expectErased();
+  expect(await copiesOfSecret(cluster)).toBe(0);
+  await expectErased();
+  expect(await ask(`REVERT h/ h0 ${leaked}`)).toMatch(/^ERR .*"h\/pw".* erased/);
+  expect([await ask('GET h/pw_hint'), (await list()).map(({ floor }) => floor)]).toEqual(['b', floors]);
+  await expectAgreement();
+});
+
+it('stops only the watchers that would get an erased value', async () => {
+  const { cluster, history, ask, call, watch, revision } = await both();
+  const live = await watch({ key: 'h/', range_end: 'h0', prev_kv: true });
+  const start = await revision();
+  await ask(['SET', 'h/s/pw', secret], 'SET h/s/present 1', 'SET h/other 1', 'SET h/other 2');
+  const leaked = await revision();
+  await ask('DEL h/s/pw');
+  await cluster.sleep(500);
+  expect(await history('h/s/', { action: 'trim', before: await revision() })).toEqual(done);
+  await call('Put', { key: 'h/s/pw', value: 'new' });
+  const [behind, other, after] = [
+    await watch({ key: 'h/s/pw', start_revision: start + 1 }),
+    await watch({ key: 'h/other', start_revision: start + 1 }),
+    await watch({ key: 'h/s/pw', start_revision: leaked + 1, prev_kv: true }),
+  ];
+  await cluster.sleep(500);
+  expect([behind.events(), behind.responses.at(-1)!.compact_revision]).toEqual([
+    [],
+    live.events()[0]!.kv.mod_revision + 1,
+  ]);
+  expect([live.events().length, other.events().length]).toEqual([6, 2]);
+  expect(after.events().map(({ type, prev_kv }) => [type, prev_kv?.value ?? null])).toEqual([
+    ['DELETE', null],
+    ['PUT', null],
+  ]);
+  const poll = (prefix: string) => cluster.ask(cluster.node(1), `CHANGES AFTER ${start} ${prefix}`);
+  expect(await poll('h/s/pw')).toMatch(/^ERR compacted/);
+  expect([await poll('h/s/present'), await poll('h/other')]).toEqual([
+    expect.stringContaining('"1"'),
+    expect.stringContaining('"1"'),
+  ]);
+  expect(await ask(`HISTORY CHANGES h/ h0 ${start} COMPLETE`)).toMatch(/^ERR compacted this history has erased/);
+});
+
+it('erases the copy in a kept history of all keys when a whole prefix is trimmed, but none of its other keys', async () => {
+  const { cluster, history, ask, versions, revision, expectAgreement } = await both();
+  expect(await history('', { action: 'add', keepMs: 0 })).toEqual(done);
+  await ask(['SET', 'h/pw', secret], 'SET a 1', 'SET a 2', 'DEL h/pw');
+  const before = await revision();
+  expect((await history('', { action: 'trim', before })).error).toMatch(/the kept history of "h\/" has copies/);
+  expect(await history('h/', { action: 'trim', before })).toEqual(done);
+  expect([await copiesOfSecret(cluster), await versions('h/pw')]).toEqual([0, []]);
+  expect((await versions('a')).map(({ value }) => value)).toEqual(['2', '1']);
+  expect(await history('', { action: 'trim', before })).toEqual(done);
+  expect(await versions('a')).toEqual([]);
+  await expectAgreement();
+});
+
+it('finishes an erasure of many values under a new leader, and refuses a prefix outside the histories', async () => {
+  const { cluster, history, pipeline, revision } = await both();
+  await pipeline(...times(2_500, (n): Command => ['SET', `h/s/${n % 50}`, n < 2_450 ? `${n}${secret}` : 'new']));
+  const before = await revision();
+  expect(await history('h/s/', { action: 'trim', before })).toEqual(done);
+  expect(declarationsIn(storeOf(cluster.node(1))).erasures).toHaveLength(1);
+  cluster.kill(cluster.node(1));
+  expect(await copiesOfSecret(cluster)).toBe(0);
+  const { versions, list } = connect(cluster, 2);
+  expect(await versions('h/s/0')).toHaveLength(50);
+  for (const { bytes } of await list()) expect(bytes).toBeLessThan(2_500 * 260);
+  expect(await history('', { action: 'remove' })).toEqual(done);
+  expect((await history('x', { action: 'trim', before })).error).toMatch(/no history is declared for "x"/);
+});
+
+it("counts a period from the cluster's clock", async () => {
+  const { cluster, ask, revision } = await both();
+  await ask('SET h/a 1');
+  const first = await revision();
+  await cluster.sleep(10_000);
+  await ask('SET h/a 2');
+  const second = await revision();
+  await cluster.sleep(5_000);
+  const at = (ms: number) => ask(`HISTORY DATE h/a ${ms} AGO`);
+  expect([await at(8_000), await at(3_000)]).toEqual([first, second]);
+  expect(await at(0)).toBeGreaterThanOrEqual(second);
+});
