@@ -96,10 +96,13 @@ it('erases the copy in a kept history of all keys when a whole prefix is trimmed
 });
 
 it('finishes an erasure of many values under a new leader, and refuses a prefix outside the histories', async () => {
-  const { cluster, history, pipeline, revision } = await both();
+  const { cluster, history, pipeline, revision, ...first } = await both();
   await pipeline(...times(2_500, (n): Command => ['SET', `h/s/${n % 50}`, n < 2_450 ? `${n}${secret}` : 'new']));
   const before = await revision();
+  await pipeline('SET h/s/9 newer');
   expect(await history('h/s/', { action: 'trim', before })).toEqual(done);
+  // The records of the last key still have their values.
+  expect((await first.versions('h/s/9')).slice(0, 2).map(({ previous }) => previous)).toEqual(['new', erased]);
   expect(declarationsIn(storeOf(cluster.node(1))).erasures).toHaveLength(1);
   cluster.kill(cluster.node(1));
   expect(await copiesOfSecret(cluster)).toBe(0);
