@@ -47,7 +47,7 @@ export class Eraser {
 
   /** Adds the next effects to those that trim. Returns whether the cursor has moved. */
   proceed(declared: readonly Declaration[], deletions: Deletions): boolean {
-    const { store, changes, wake } = this.#replica;
+    const { store, env, guard } = this.#replica;
     const { prefix } = this.erasure;
     const overlapping = declared.filter((one) => isUnder(one.prefix, prefix) || isUnder(prefix, one.prefix));
     for (const declaration of overlapping.sort((a, b) => a.id - b.id)) {
@@ -58,13 +58,16 @@ export class Eraser {
     }
     this.isFinishing = true;
     // A goal proposes an entry, which must not happen while a round is being built.
-    this.#replica.env.timers.after(0, () => {
-      changes.add(erasedGoal(store, this.erasure), () => {
-        this.isFinishing = false;
-      });
-      wake();
-    });
+    env.timers.after(0, () => guard(() => this.#finish()));
     return false;
+  }
+
+  #finish(): void {
+    const { store, changes, wake } = this.#replica;
+    changes.add(erasedGoal(store, this.erasure), () => {
+      this.isFinishing = false;
+    });
+    wake();
   }
 
   #erase(declaration: Declaration, records: readonly string[], deletions: Deletions): boolean {
