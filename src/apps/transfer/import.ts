@@ -29,6 +29,7 @@ import { Pipeline } from '../../client/core/pipeline.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import type { Answer } from '../../client/core/reply.js';
 import type { ErrorReply } from '../../client/error-reply.js';
+import { declarations } from '../../client/history/pages.js';
 import { defaultLimits } from '../../core/store/store.js';
 import { isLockKey } from '../../shared/protocol/lock-keys.js';
 import { CliError, printable, printNotice, reasonOf, refusal } from '../terminal/report.js';
@@ -55,6 +56,7 @@ import {
 } from './source.js';
 import { interruptible, pluralize, print, withProgress } from './streams.js';
 import { warnOfFollowing } from './unfinished.js';
+import { UnseenKeys } from './unseen-keys.js';
 
 /** Maximum keys per batch: the number of unanswered commands that a node accepts per connection. */
 const batchKeys = 4_096;
@@ -177,6 +179,8 @@ export interface ImportOptions extends Consent {
   readonly ifAbsent?: boolean;
   /** Copies the keys of tables like any others. */
   readonly raw?: boolean;
+  /** The source is the output of etcdctl, so etcd's clients are meant to see the keys. */
+  readonly etcd?: boolean;
 }
 
 export async function importKeys(
@@ -202,10 +206,13 @@ export async function importKeys(
     if (!options.follow) await warnOfFollowing(target.members.addresses);
     const status = options.dryRun ? await target.status() : {};
     if (options.isLive && !options.deleteExtra && !options.ifAbsent) await warnOfExistingKeys(target, options);
+    const unseen = options.etcd ? await unseenKeysIn(target) : undefined;
+    const keys = unseen?.checking(source, options.db) ?? source;
     await withProgress(
       () => `importing: ${stats.counts}`,
-      () => importer.copy(tables?.divert(source) ?? source),
+      () => importer.copy(tables?.divert(keys) ?? keys),
     );
+    for (const text of unseen?.notices() ?? []) printNotice(text);
     await loadLibraries(target.members.addresses, libraries, options.dryRun, options.ifAbsent);
     await importer.deleteExtra(origin);
     if (tables)
@@ -231,6 +238,15 @@ export async function importKeys(
   const failure = options.follow ? stats.firstProblem : stats.inexactReason;
   if (options.strict && failure) throw new CliError(`${failure}; pass --no-strict to accept that`);
   return stats;
+}
+
+/** Undefined if the cluster does not list its histories to this user. */
+async function unseenKeysIn(target: Target): Promise<UnseenKeys | undefined> {
+  const engine = target.newEngine();
+  const declared = await declarations(engine.read.bind(engine))
+    .catch((error: DistributedError) => void refusalIn(error))
+    .finally(() => engine.close());
+  return declared && new UnseenKeys(declared);
 }
 
 /** Refuses to import a database into itself, which would delete collections while they are being read. */
