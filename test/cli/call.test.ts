@@ -60,6 +60,9 @@ describe('commands in messages', () => {
     const text = 'raise it with: distributed cluster memory-limit SIZE, or delete keys';
     noteCluster(['127.0.0.1:9001', '[::1]:9002']);
     expect(withInvocation(text)).toContain(' cluster memory-limit --at "127.0.0.1:9001,[::1]:9002" SIZE, or');
+    expect(withInvocation('see: distributed status; raise')).toContain(
+      ' status --at "127.0.0.1:9001,[::1]:9002"; raise',
+    );
     // A supervisor passes on what a node has completed already.
     expect(withInvocation(withInvocation(text))).toBe(withInvocation(text));
     noteCluster(['127.0.0.1:8081']);

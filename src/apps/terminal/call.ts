@@ -80,7 +80,7 @@ const command =
   /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|compare|del|du|export|get|help|history|import|list|lock|recover|set|status|table|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
 
 const clusterCommand =
-  /\bdistributed (?:cache add|history revert|cluster (?:add|databases enable|memory-limit|remove|status|transfer))\b(?! --at )/g;
+  /\bdistributed (?:cache add|history revert|cluster (?:add|databases enable|memory-limit|remove|status|transfer)|status(?=;))\b(?! --at )/g;
 
 /** Rewrites the commands in a text with the user's invocation and `--at`, so that they can be pasted. */
 export const withInvocation = (text: string): string =>

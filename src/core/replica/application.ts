@@ -5,7 +5,7 @@
 
 import type { NodeId, Proposal } from '../raft/types.js';
 import type { HistorySummary } from '../store/history.js';
-import type { GiveUpReason } from '../store/store.js';
+import type { GiveUpReason, StoreStats } from '../store/store.js';
 import type { KeptScripts } from './membership/changes.js';
 
 /** The receivers of the store's replies. */
@@ -65,6 +65,8 @@ export interface Application {
   readonly histories: readonly HistorySummary[];
   /** Whether eviction could free enough memory that high memory usage needs no warning. */
   readonly evictingHelps: boolean;
+  /** The store's sizes without what the windows of history can give back. */
+  readonly firmSizes: StoreStats;
   /** On the leader: whether fields of hashes may have deadlines, which the store does not know. */
   hasExpiringFields(): boolean;
   /** On the leader: whether etcd's API has leases. The store does not know their deadlines either. */

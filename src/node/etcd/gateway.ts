@@ -108,7 +108,7 @@ function readRequest(request: IncomingMessage, { request: type, open, isOpen }: 
 }
 
 export function serveJson(services: Services, request: IncomingMessage, response: ServerResponse, peer: Peer): void {
-  const [path] = request.url!.split('?') as [string];
+  const [path, query] = request.url!.split('?') as [string, string?];
   const method = methodsByPath.get(path);
   const wire = new JsonWire(request, response, method, peer);
   response.setHeader('Content-Type', 'application/json');
@@ -132,10 +132,14 @@ export function serveJson(services: Services, request: IncomingMessage, response
     readRequest(request, method, input);
   } else if (path === '/version') wire.end(undefined, lineOf({ etcdserver: etcdVersion, etcdcluster: '3.5.0' }));
   else if (path === '/livez') wire.end(undefined, Buffer.from('ok\n'));
-  else
-    void services.isHealthy().then((isHealthy) => {
-      response.statusCode = isHealthy ? 200 : 503;
-      const health = { health: `${isHealthy}`, reason: isHealthy ? '' : 'RAFT NO LEADER' };
-      wire.end(undefined, path === '/readyz' && isHealthy ? Buffer.from('ok\n') : lineOf(health));
+  else {
+    const parameters = new URLSearchParams(query);
+    const isReadiness = path === '/readyz';
+    // As in etcd, a full store is ready, because it serves reads and deletions.
+    const excluded = isReadiness ? ['NOSPACE'] : parameters.getAll('exclude');
+    void services.fault(excluded, !isReadiness && parameters.get('serializable') === 'true').then((reason) => {
+      response.statusCode = reason ? 503 : 200;
+      wire.end(undefined, isReadiness && !reason ? Buffer.from('ok\n') : lineOf({ health: `${!reason}`, reason }));
     });
+  }
 }

@@ -79,7 +79,10 @@ export class Members {
       raftIndex: raft?.commit,
       raftTerm: raft?.term,
       raftAppliedIndex: applied,
-      errors: raft?.leader ? [] : ['etcdserver: no leader'],
+      errors: [
+        ...(raft?.leader ? [] : ['etcdserver: no leader']),
+        ...this.#cluster.alarms.list.map(({ memberID, alarm }) => `memberID:${memberID} alarm:${alarm} `),
+      ],
       isLearner: roster.applied.some((member) => member.id === id && member.kind === Kind.learner),
     };
   }

@@ -46,6 +46,9 @@ const fieldsByMessage = {
   StatusResponse:
     `${header} version:string dbSize leader:uint64 raftIndex:uint64 raftTerm:uint64 raftAppliedIndex:uint64 ` +
     'errors:string* dbSizeInUse isLearner?',
+  AlarmRequest: 'action:AlarmAction memberID:uint64 alarm:AlarmType',
+  AlarmMember: 'memberID:uint64 alarm:AlarmType',
+  AlarmResponse: `${header} alarms:AlarmMember*`,
   AuthenticateRequest: 'name:string password:string',
   AuthenticateResponse: `${header} token:string`,
   AuthStatusResponse: `${header} enabled?`,
@@ -58,6 +61,8 @@ const valuesByEnum = {
   CompareResult: 'EQUAL GREATER LESS NOT_EQUAL',
   CompareTarget: 'VERSION CREATE MOD VALUE LEASE',
   FilterType: 'NOPUT NODELETE',
+  AlarmAction: 'GET ACTIVATE DEACTIVATE',
+  AlarmType: 'NONE NOSPACE CORRUPT',
 };
 
 function typeOf(name: string, fields: string): Type {

@@ -59,6 +59,8 @@ const write = (name: string, path: string, field: string): Method => {
   );
 };
 const serving = 1;
+const getAlarms = 0;
+const noSpace = 1;
 const onlyHeader = ({ cluster }: Context): object => ({ header: cluster.header() });
 
 export const methods: readonly Method[] = [
@@ -114,7 +116,17 @@ export const methods: readonly Method[] = [
   ),
   unary('Maintenance Status maintenance/status', types.Empty, types.StatusResponse, ({ members }) => members.status()),
   unary('grpc.health.v1.Health Check', types.Empty, types.HealthCheckResponse, () => ({ status: serving }), true),
-  unary('Maintenance Alarm maintenance/alarm', types.Empty, types.Headed, onlyHeader),
+  // An alarm follows the free space, so a request to raise or disarm one changes nothing.
+  unary(
+    'Maintenance Alarm maintenance/alarm',
+    types.AlarmRequest,
+    types.AlarmResponse,
+    ({ cluster }, request: { action: number; alarm: number }) => {
+      const isListed = request.action === getAlarms && request.alarm <= noSpace;
+      const alarms = isListed ? cluster.alarms.list.map(({ memberID }) => ({ memberID, alarm: noSpace })) : [];
+      return { header: cluster.header(), alarms };
+    },
+  ),
   unary('Maintenance Defragment maintenance/defragment', types.Empty, types.Headed, onlyHeader),
   unary(
     'Auth AuthStatus auth/status',

@@ -421,8 +421,8 @@ export const messages = {
   conflict: 'ERR conflict key \x01 has changed since BEGIN; nothing was written',
   transactionExpired: 'ERR aborted the transaction was idle for too long and was rolled back; begin it again',
   outOfMemory:
-    'ERR out-of-memory the memory limit is reached; delete keys, or raise it with: ' +
-    'distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX',
+    'ERR out-of-memory the memory limit is reached; see what holds the memory with: distributed status; ' +
+    'raise the limit with: distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX',
   tooManyKeys:
     'ERR out-of-memory there are too many keys, and a higher memory limit does not help; delete keys, ' +
     'or let them be evicted: distributed cache add PREFIX',

@@ -10,6 +10,24 @@ export const nearShare = 0.85;
 const fullShare = 0.99;
 const maxValueBytes = 1024 ** 2;
 
+/** A holder of less than this share of the limit gets no remedy, because it would free too little. */
+const notableShare = 0.05;
+const maxNamedHistories = 5;
+
+/** The bytes that each kind of holder takes. Keys outside caches have the rest. */
+export interface Holders {
+  readonly kept: number;
+  readonly windows: number;
+  readonly caches: number;
+}
+
+export interface KeptHistory {
+  /** Such as `"config/" in database 1`. */
+  readonly name: string;
+  readonly bytes: number;
+  readonly maxBytes: number;
+}
+
 /** The part of STATUS that tells of shortages. */
 export interface Resources {
   readonly id: number;
@@ -19,7 +37,11 @@ export interface Resources {
     readonly resident?: number;
     readonly residentLimit?: number;
     readonly level: MemoryLevel;
+    /** Absent while the level is `ok`. */
+    readonly holders?: Holders | undefined;
   };
+  /** Those that the user may see. */
+  readonly keptHistories?: readonly KeptHistory[];
   readonly disk: { readonly full: boolean; readonly majorityFull: boolean };
 }
 
@@ -37,20 +59,60 @@ export function memoryLevelOf(logical: number, limit: number): MemoryLevel {
   return logical >= fullShare * limit && limit - logical < maxValueBytes ? 'full' : 'near';
 }
 
-export function memoryText(level: 'near' | 'full', memory: Omit<Resources['memory'], 'level'>): string {
+/** Names the largest histories, in parentheses. */
+function namesOf(histories: readonly KeptHistory[], size: 'bytes' | 'maxBytes'): string {
+  const names = histories.toSorted((a, b) => b[size] - a[size]).map((one) => `${one.name} ${formatBytes(one[size])}`);
+  if (names.length > maxNamedHistories) names.splice(maxNamedHistories, names.length, '…');
+  return names.length > 0 ? ` (${names.join(', ')})` : '';
+}
+
+type Memory = Omit<Resources['memory'], 'level'>;
+
+/** What holds the memory, and how to free it. Caches and windows need no remedy, because they shrink by themselves. */
+function holdersText({ logical, limit, holders }: Memory, histories: readonly KeptHistory[]): string {
+  const { kept = 0, windows = 0, caches = 0 } = holders ?? {};
+  const keys = Math.max(0, logical - kept - windows - caches);
+  const largestFirst = (...parts: [bytes: number, text: string][]) => parts.sort((a, b) => b[0] - a[0]);
+  const sizes = largestFirst(
+    [keys, `keys outside caches take ${formatBytes(keys)}`],
+    [kept, `kept histories take ${formatBytes(kept)}${namesOf(histories, 'bytes')}`],
+    [windows, `windows take ${formatBytes(windows)}`],
+    [caches, `caches take ${formatBytes(caches)}`],
+  ).flatMap(([bytes, text]) => (bytes > 0 ? text : []));
+  const remedies = largestFirst(
+    // A kept history takes over the value of a deleted key.
+    [keys, kept > 0 ? 'delete keys that have no kept history' : 'delete keys'],
+    [kept, 'shrink a kept history (distributed history add PREFIX with --size SIZE or --window, or history trim)'],
+  ).flatMap(([bytes, text], at) => (at === 0 || bytes >= notableShare * limit ? text : []));
+  return `${keys < logical ? `${sizes.join(', ')}; ` : ''}${remedies.join(', or ')}`;
+}
+
+/** Warns if the sizes of the kept histories add up to more than half of the limit, which their defaults never do. */
+export function keptSizesText(maxBytes: number, limit: number, histories: readonly KeptHistory[] = []) {
+  if (limit === 0 || maxBytes <= limit / 2) return undefined;
+  return (
+    `kept histories may grow to ${formatBytes(maxBytes)}${namesOf(histories, 'maxBytes')}, which is ` +
+    `${Math.round((100 * maxBytes) / limit)} % of the memory limit, and they do not shrink when memory is short; ` +
+    'lower their sizes to half of the limit in all (distributed history add PREFIX with --size SIZE or --window), ' +
+    'or raise the limit with: distributed cluster memory-limit SIZE'
+  );
+}
+
+export function memoryText(level: 'near' | 'full', memory: Memory, histories: readonly KeptHistory[] = []): string {
+  const holders = holdersText(memory, histories);
   const { logical, limit, resident = 0, residentLimit = 0 } = memory;
   if (residentLimit > 0 && resident * limit > logical * residentLimit) {
     const share = `they take ${Math.round((100 * resident) / residentLimit)} % of their ${formatBytes(residentLimit)}`;
     const what =
       level === 'full' ? `too many keys: ${share}, and new ones are refused` : `nearly too many keys: ${share}`;
-    return `there are ${what}; delete keys, because a higher memory limit does not help`;
+    return `there are ${what}; ${holders}, because a higher memory limit does not help`;
   }
   const share = `the data takes ${Math.round((100 * logical) / limit)} % of ${formatBytes(limit)}`;
   const what =
     level === 'full'
       ? `the memory limit is reached: ${share}, and writes that do not fit are refused`
       : `the memory limit is near: ${share}, and writes will be refused at the limit`;
-  return `${what}; delete keys, or raise it with: distributed cluster memory-limit SIZE`;
+  return `${what}; ${holders}, or raise the limit with: distributed cluster memory-limit SIZE`;
 }
 
 export const diskRemedy = 'free some space on the disk or enlarge it, or delete keys';
@@ -67,7 +129,8 @@ function memoryShortage(members: readonly Resources[]): Shortage[] {
     const { memory } = members.find((member) => member.memory.level === level) ?? {};
     if (!memory) continue;
     const title = level === 'full' ? 'Memory full' : 'Memory low';
-    return [{ title, text: memoryText(level, memory), refusesWrites: level === 'full' }];
+    const histories = members.find(({ keptHistories }) => keptHistories)?.keptHistories;
+    return [{ title, text: memoryText(level, memory, histories), refusesWrites: level === 'full' }];
   }
   return [];
 }

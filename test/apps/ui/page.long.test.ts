@@ -113,7 +113,7 @@ describe('resource shortages', () => {
     await shows(region('Memory'), /limit 1 MiB[\s\S]*Node 1\s+9\d\d KiB/);
     expect(await client.ask(`SET b ${'v'.repeat(200_000)}`)).toMatch(/^ERR out-of-memory/);
     await health('Memory full');
-    await shows(alerts(), /The memory limit is reached: .* delete keys, or raise it with: distributed cluster/);
+    await shows(alerts(), /The memory limit is reached: .* delete keys, or raise the limit with: distributed cluster/);
     await client.ask('DEL a');
     client.close();
     await health('Healthy');

@@ -69,6 +69,7 @@ class Member {
       for (const sequence of decided.splice(0)) this.replica.outbox.decided(sequence);
     };
     const no = () => false;
+    const stats = () => this.store.stats();
     return {
       databases: { enable: async () => ({}) },
       histories: [],
@@ -88,6 +89,9 @@ class Member {
       hasExpiringFields: () => false,
       hasEtcdLeases: false,
       evictingHelps: false,
+      get firmSizes() {
+        return stats();
+      },
       retainAfterIndex: Number.POSITIVE_INFINITY,
       isIdle: true,
       longRequests: 0,

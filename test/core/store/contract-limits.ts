@@ -6,8 +6,8 @@ import type { Harness } from './harness.js';
 import { cas, commit, dataPayload, del, incr, peer, referenceSize, set } from './payloads.js';
 
 const outOfMemory =
-  'ERR out-of-memory the memory limit is reached; delete keys, or raise it with: ' +
-  'distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX\n';
+  'ERR out-of-memory the memory limit is reached; see what holds the memory with: distributed status; ' +
+  'raise the limit with: distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX\n';
 
 export function limitContract(make: MakeHarness): void {
   describe('lengths', () => lengthTests(make));

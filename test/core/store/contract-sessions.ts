@@ -42,8 +42,8 @@ const seqCommand = (word: string) =>
 const fenced = 'ERR aborted the transaction was gone before its COMMIT; nothing was written, begin it again';
 const idle = 'ERR aborted the transaction was idle for too long and was rolled back; begin it again';
 const outOfMemory =
-  'ERR out-of-memory the memory limit is reached; delete keys, or raise it with: ' +
-  'distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX';
+  'ERR out-of-memory the memory limit is reached; see what holds the memory with: distributed status; ' +
+  'raise the limit with: distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX';
 
 /** Entries without content let log time pass. */
 function pass(h: Harness, ms: number): void {

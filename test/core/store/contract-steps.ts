@@ -27,8 +27,8 @@ import { dump, load, take } from './snapshots.js';
 import { list, type StepFields, step, wipe } from './steps.js';
 
 const outOfMemory =
-  'ERR out-of-memory the memory limit is reached; delete keys, or raise it with: ' +
-  'distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX';
+  'ERR out-of-memory the memory limit is reached; see what holds the memory with: distributed status; ' +
+  'raise the limit with: distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX';
 const notInteger = 'ERR not-an-integer the value of the key is not a 64-bit integer';
 const overflow = 'ERR overflow the result does not fit in 64 bits; the value is unchanged';
 const grown = 'ERR too-large the value would have more than 1048576 bytes; it is unchanged';

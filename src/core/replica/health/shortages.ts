@@ -1,6 +1,6 @@
 /**
  * Tells the operator when the data comes near the memory limit or reaches it, when the disks of a majority are full,
- * and when there is space again.
+ * and when there is space again. It also warns of kept histories whose sizes would leave too little for keys.
  *
  * A large write is refused while some space is left, so the figures alone do not show that clients get errors. The node
  * therefore also looks at its counts of such replies.
@@ -8,7 +8,17 @@
 
 import { formatBytes, MIB } from '../../../shared/base/sizes.js';
 import { Alarm } from '../../../shared/env/alarm.js';
-import { diskRemedy, type MemoryLevel, memoryLevelOf, memoryText } from '../../../shared/protocol/shortage.js';
+import { clientKey, databaseOf } from '../../../shared/protocol/databases.js';
+import {
+  diskRemedy,
+  type Holders,
+  type KeptHistory,
+  keptSizesText,
+  type MemoryLevel,
+  memoryLevelOf,
+  memoryText,
+} from '../../../shared/protocol/shortage.js';
+import { declarationsIn, maxBytesOf } from '../../store/history.js';
 import { nearerLimit } from '../../store/resident.js';
 import type { Application } from '../application.js';
 import type { ReplicaCore } from '../host.js';
@@ -16,7 +26,7 @@ import type { Meters } from '../metrics/meters.js';
 import type { ClusterSpace } from './free-space.js';
 
 interface Dependencies extends Pick<ReplicaCore, 'env' | 'store' | 'log' | 'options'> {
-  readonly application: Pick<Application, 'evictingHelps'>;
+  readonly application: Pick<Application, 'caches' | 'evictingHelps' | 'firmSizes'>;
   readonly freeSpace: Pick<ClusterSpace, 'accepted' | 'isCutOff'>;
   readonly meters: Pick<Meters, 'errors'>;
 }
@@ -29,7 +39,7 @@ const ampleFreeBytes = 32 * MIB;
 const levels: readonly MemoryLevel[] = ['ok', 'near', 'full'];
 
 /** Tracks the count of one kind of write error, to detect recent rejections. */
-class Refusals {
+export class Refusals {
   #count = 0;
   #freeBytes = Number.POSITIVE_INFINITY;
   #lastRefusal: { readonly atMs: number; readonly freeBytes: number } | undefined;
@@ -45,10 +55,20 @@ class Refusals {
   }
 }
 
+function nameOf(prefix: string): string {
+  const text = Buffer.from(clientKey(prefix), 'latin1').toString();
+  return (
+    (text === '' ? 'all keys' : JSON.stringify(text)) + (databaseOf(prefix) ? ` in database ${databaseOf(prefix)}` : '')
+  );
+}
+
 export class Shortages {
   readonly #replica: Dependencies;
   readonly #memory = { refusals: new Refusals(), alarm: new Alarm() };
   readonly #disks = { refusals: new Refusals(), alarm: new Alarm() };
+  /** Measuring the caches takes milliseconds, so the result lasts until the next tick. */
+  #cacheBytes: number | undefined;
+  #keptSizesWarning: string | undefined;
 
   constructor(replica: Dependencies) {
     this.#replica = replica;
@@ -63,7 +83,7 @@ export class Shortages {
     const now = env.clock.monotonic();
     const errors = store.commandStats?.().errors;
     const count = (kind: string): number => (errors?.[kind] ?? 0) + (meters.errors.get(kind) ?? 0);
-    const { bytes, limitBytes } = nearerLimit(store.stats());
+    const { bytes, limitBytes } = nearerLimit(this.#replica.application.firmSizes);
     const { entryBytes } = freeSpace.accepted;
     const freeMemoryBytes = limitBytes - bytes;
     const lacksMemory = this.#memory.refusals.areOngoing(
@@ -84,8 +104,44 @@ export class Shortages {
     };
   }
 
+  /** The kept histories, with their sizes under this memory limit, by default the present one. */
+  keptHistories(limitBytes?: number): (KeptHistory & { readonly prefix: string })[] {
+    const { store } = this.#replica;
+    return (store.loading ? [] : declarationsIn(store).list)
+      .filter(({ isKept }) => isKept)
+      .map((one) => ({
+        prefix: one.prefix,
+        name: nameOf(one.prefix),
+        bytes: store.historyBytes(one.id),
+        maxBytes: one.maxBytes || maxBytesOf(one, limitBytes ?? store.stats().limitBytes),
+      }));
+  }
+
+  keptSizesWarning(limitBytes = this.#replica.store.stats().limitBytes): string | undefined {
+    const histories = this.keptHistories(limitBytes);
+    return keptSizesText(
+      histories.reduce((sum, { maxBytes }) => sum + maxBytes, 0),
+      limitBytes,
+      histories,
+    );
+  }
+
+  get holders(): Holders {
+    const { store, application } = this.#replica;
+    this.#cacheBytes ??= application.caches.measured().reduce((sum, { bytes = 0 }) => sum + bytes, 0);
+    const holders = { kept: 0, windows: 0, caches: this.#cacheBytes };
+    for (const { id, isKept } of store.loading ? [] : declarationsIn(store).list)
+      holders[isKept ? 'kept' : 'windows'] += store.historyBytes(id);
+    return holders;
+  }
+
   /** To be called every second. */
   tick(now: number): void {
+    this.#cacheBytes = undefined;
+    const warning = this.keptSizesWarning();
+    if (warning && warning !== this.#keptSizesWarning)
+      this.#replica.options.log('warn', warning, { event: 'history.oversized' });
+    this.#keptSizesWarning = warning;
     const { memory, disk } = this.measure();
     if (this.#memory.alarm.shouldLog(levels.indexOf(memory), now)) this.#logMemory(memory);
     if (this.#disks.alarm.shouldLog(Number(disk.majorityFull), now)) this.#logDisks(disk.majorityFull);
@@ -99,7 +155,9 @@ export class Shortages {
       const description = `${formatBytes(logicalBytes)} of ${formatBytes(limitBytes)}`;
       const why = this.#replica.application.evictingHelps
         ? 'caches can make space for other data'
-        : 'the data is well below the memory limit';
+        : this.#replica.application.firmSizes.logicalBytes < logicalBytes
+          ? 'the data outside windows is well below the memory limit'
+          : 'the data is well below the memory limit';
       log('info', `${why} again: ${description}`, { event: 'memory.freed', ...fields });
       return;
     }
@@ -108,8 +166,9 @@ export class Shortages {
       limit: limitBytes,
       resident: residentBytes,
       residentLimit: residentLimitBytes,
+      holders: this.holders,
     };
-    const text = memoryText(level, sizes);
+    const text = memoryText(level, sizes, this.keptHistories());
     if (level === 'near') log('warn', text, { event: 'memory.near-limit', ...fields });
     else log('warn', text, { event: 'memory.full', unavailable: true, ...fields });
   }

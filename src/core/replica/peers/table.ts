@@ -35,6 +35,8 @@ interface PeerRequests {
   clients(type: string): string;
   /** Returns the URL of the member's etcd port. A member without one has no handler. */
   etcd(what: 'url'): string;
+  /** Tells a member with an etcd port that a request of that API was refused for memory. */
+  'etcd-refused'(): null;
   /** Returns the member's running long requests, as JSON. */
   running(what: 'requests'): string;
   /** Exchanges what two members have measured, as JSON (src/core/replica/health/comparison.ts). */

@@ -45,7 +45,7 @@ describe("a member with too little memory for the cluster's limit", () => {
       // Slow enough for the leader, which looks every second.
       await cluster.sleep(200);
     }
-    expect(reply).toMatch(/^ERR out-of-memory the memory limit is reached; delete keys/);
+    expect(reply).toMatch(/^ERR out-of-memory the memory limit is reached; see what holds/);
     expect(taken).toBeGreaterThan(80);
     expect(taken).toBeLessThan(105);
     for (const node of cluster.nodes) expect(await limitAt(cluster, node)).toBe(3 * MiB);
