@@ -245,6 +245,35 @@ tests:
             exp_annotations: { summary: 'The history 0:c/ is full, and forgets changes early.' }
   - interval: 1m
     input_series:
+      - series: 'distributed_history_losses_total{job="distributed", instance="n1", history="0:c/"}'
+        values: '0x70 1x80'
+      - series: 'distributed_history_losses_total{job="distributed", instance="n2", history="0:c/"}'
+        values: '0x150'
+      - series: 'distributed_history_losses_total{job="distributed", instance="n1", history="0:new/"}'
+        values: '_x70 1x80'
+      # Old losses, and a restart.
+      - series: 'distributed_history_losses_total{job="distributed-healthy", instance="n1", history="0:c/"}'
+        values: '3x70 0x80'
+      # A history without an age at its size.
+      - series: 'distributed_history_losses_total{job="distributed-healthy", instance="n1", history="0:old/"}'
+        values: '0x150'
+      - series: 'distributed_history_bytes{job="distributed-healthy", instance="n1", history="0:old/"}'
+        values: '100x150'
+      - series: 'distributed_history_limit_bytes{job="distributed-healthy", instance="n1", history="0:old/"}'
+        values: '100x150'
+    alert_rule_test:
+      - alertname: DistributedHistoryLost
+        eval_time: 75m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, history: '0:c/' }
+            exp_annotations: { summary: 'The kept history 0:c/ has lost changes before their time.' }
+          - exp_labels: { severity: warning, job: distributed, history: '0:new/' }
+            exp_annotations: { summary: 'The kept history 0:new/ has lost changes before their time.' }
+      - alertname: DistributedHistoryLost
+        eval_time: 145m
+        exp_alerts: []
+  - interval: 1m
+    input_series:
       - { series: 'distributed_disk_free_bytes{job="distributed", instance="n1"}', values: '1000000000x10' }
       - { series: 'distributed_memory_logical_bytes{job="distributed", instance="n1"}', values: '500000000x10' }
       - { series: 'distributed_disk_free_bytes{job="distributed-healthy", instance="n1"}', values: '1000000000x10' }

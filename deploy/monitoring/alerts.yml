@@ -134,6 +134,15 @@ groups:
           severity: warning
         annotations:
           summary: 'The history {{ $labels.history }} is full, and forgets changes early.'
+      # Only the leader counts. A series that begins above 0, because its history is new, shows a loss too.
+      - alert: DistributedHistoryLost
+        expr: >-
+          count by (job, history) (increase(distributed_history_losses_total[1h]) > 0
+          or (distributed_history_losses_total > 0 unless last_over_time(distributed_history_losses_total[1d] offset 1h)))
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The kept history {{ $labels.history }} has lost changes before their time.'
       - alert: DistributedDiskSpaceLow
         expr: distributed_disk_free_bytes < 2 * distributed_memory_logical_bytes + 128 * 1024 * 1024
         for: 5m
