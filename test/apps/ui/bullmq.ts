@@ -6,7 +6,7 @@ import { onTestFinished } from 'vitest';
 import { root } from '../../support/sources.js';
 
 interface Queue {
-  addBulk(jobs: readonly { name: string; opts: object }[]): Promise<unknown>;
+  addBulk(jobs: readonly { name: string; data?: object; opts: object }[]): Promise<unknown>;
   promoteJobs(): Promise<void>;
   pause(): Promise<void>;
   obliterate(options: { force: boolean }): Promise<void>;

@@ -57,22 +57,29 @@ it('serves etcdctl at once, and keeps the limits of its history at the next star
   await cli('history add --all --keep 7d');
   await stop(up);
   expect((await start()).stderr).not.toContain('history');
-  expect(await cli('history list')).toMatch(/^all keys +7d /m);
+  expect(await cli('history list')).toMatch(/^all keys +kept +7d /m);
   expect(await etcdctl('get a')).toBe('a\n1\n');
 });
 
-it.each([
-  ['history add config/', 'the history of "config/"'],
-  ['cache add pages/', 'the cache of "pages/"'],
-])('says how to declare a prefix after `%s`', async (declaration, cause) => {
+it('serves other keys beside a kept history and a cache', async () => {
+  const { start, etcdctl, cli } = await oneNode();
+  const first = await start();
+  await cli('history add config/ --keep 90d');
+  await cli('cache add pages/');
+  await stop(first);
+  await start();
+  expect(await etcdctl('put /service/a 1')).toBe('OK\n');
+  await expect(etcdctl('put pages/a 1')).rejects.toThrow('history add');
+});
+
+it('says that it serves only the declared prefixes once the history of all keys is removed', async () => {
   const { start, etcdctl, cli } = await oneNode();
   const first = await start();
   await cli('history remove --all --yes');
-  await cli(declaration);
+  await cli('history add config/');
   await stop(first);
   const second = await start();
-  await until('the notice', hangMs, () => second.stderr.includes('history add PREFIX'));
-  expect(second.stderr).toContain(cause);
+  await until('the notice', hangMs, () => second.stderr.includes('history add --all'));
   await expect(etcdctl('put /service/a 1')).rejects.toThrow('history add');
   await cli('history add /service/');
   expect(await etcdctl('put /service/a 1')).toBe('OK\n');

@@ -3,15 +3,7 @@
  * shows that they expect nothing that etcd does not do.
  */
 import { join } from 'node:path';
-import {
-  Cluster,
-  freePort,
-  hangMs,
-  removeDirectory,
-  runProgram,
-  temporaryDirectory,
-  until,
-} from '../../../support/cluster.js';
+import { Cluster, freePort, hangMs, removeDirectory, temporaryDirectory, until } from '../../../support/cluster.js';
 import { Process } from '../../../system/deploy/programs.js';
 import { flagsOf, installed } from './programs.js';
 
@@ -122,8 +114,9 @@ async function startOurs(steady: boolean): Promise<Members> {
   const ports = await freePorts(3);
   const args = (id: number) => flagsOf({ 'etcd-port': ports[id - 1]!, 'etcd-url': urlOf(ports[id - 1]!) });
   const ours = await Cluster.start({ args, steady });
-  const declared = await runProgram(['history', 'add', '--all', '--at', ours.node(1).address]);
-  if (declared.code !== 0) throw new Error(declared.stderr);
+  await until('the nodes have declared the history', hangMs, async () =>
+    (await ours.statuses()).every((status) => 'history' in status),
+  );
   await ours.settled();
   const all = ours.nodes.map(
     (node, i): Member => ({

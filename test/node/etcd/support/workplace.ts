@@ -36,6 +36,6 @@ export async function secureWorkplace() {
   const node = new NodePlace({ id: 1, port: await freePort(), directory, cwd, args });
   onTestFinished(() => node.kill());
   await node.start();
-  await run('distributed history add --all; distributed user rules default off');
+  await run('distributed user rules default off');
   return { addresses: [1, 2, 3].map(() => `127.0.0.1:${etcdPort}`), cwd, run };
 }
