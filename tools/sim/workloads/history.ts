@@ -1,7 +1,7 @@
 /**
- * Workload: several users change and renew the keys of a declared prefix, which is trimmed by its size, or fills a small
- * store. An administrator changes the kind of its history, erases the values of one key, and, if no other workload
- * runs, declares and removes a history of all keys.
+ * Workload: several users change and renew the keys of a declared prefix, which is trimmed by its size, or fills a
+ * small store. An administrator changes the kind of its history, erases the values of one key, and, if no other
+ * workload runs, declares and removes a history of all keys.
  *
  * Each write is conditional on a counter, raises it by one, and gives the other keys values that follow from it. So the
  * model of any revision is a function of its counter, also after a write whose outcome is unknown, or a REVERT.

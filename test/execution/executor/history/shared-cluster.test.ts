@@ -185,8 +185,8 @@ it('gives each new kept history half of what is left of half the memory', async 
   expect((await history('l/', { action: 'add', keepMs: day })).error).toMatch(/pass --size/);
 });
 
-describe('a string of 1.2 MB that is older than its history', () => {
-  const value = '0123456789'.repeat(120_000);
+describe.each([1_200_000, 2 * MIB])('a string of %i bytes that is older than its history', (length) => {
+  const value = ''.padEnd(length, '0123456789');
   async function declaredLater() {
     const base = await historyScene();
     for (const key of ['p/a', 'p/b']) await base.ask(['SET', key, value]);
@@ -203,7 +203,8 @@ describe('a string of 1.2 MB that is older than its history', () => {
       ['p/b', true],
     ]);
     expect(await call('Range', { ...range, count_only: true })).toMatchObject({ count: 2 });
-    expect(await call('Txn', { compare: [{ key: 'p/a', target: 3, value }] })).toMatchObject({ succeeded: true });
+    const compare = [{ key: 'p/a', target: 3, result: 1, value: '0123' }];
+    expect(await call('Txn', { compare })).toMatchObject({ succeeded: true });
   });
 
   it('can be replaced and deleted, and its old revision is then compacted, not empty', async () => {
