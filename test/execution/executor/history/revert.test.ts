@@ -8,14 +8,7 @@ it('restores values and deadlines as one change of its user, and can itself be r
   const { ask, pipeline, revision, changes, stateAt, expectAgreement } = await scene();
   await ask('SET h/same 1', 'SET h/changed 1 EX 1000', 'SET h/deleted 1', 'SET h/back 1', 'SET h/type 1');
   const start = await revision();
-  await ask(
-    'SET h/changed 2',
-    'DEL h/deleted h/type',
-    'SET h/new 1',
-    'SET h/back 2',
-    'SET h/back 1',
-    'HSET h/type f 1',
-  );
+  await ask('SET h/changed 2', 'DEL h/deleted h/type', 'SET h/new 1', 'SET h/back 2', 'SET h/back 1', 'SET h/type 2');
   const end = await revision();
   expect(await ask('ACL SETUSER ann on >secret allkeys +@all', 'AUTH ann secret', `REVERT h/ h0 ${start}`)).toBe(4);
   const made = await changes(end);
@@ -94,6 +87,46 @@ it('refuses contents that are not kept, and does nothing', async () => {
   expect((await diff(start))[1]).toMatchObject({ previous: ['hash'], value: ['hash'], revert: 'refuse' });
   expect(await ask(`REVERT h/ h0 ${start}`)).toMatch(/"h\/z" was a collection .* nothing was done/);
   expect(await ask('GET h/a')).toBe('1');
+});
+
+it('leaves a collection that was absent then, also while it changes, and so does the undo', async () => {
+  const { ask, revision, diff } = await scene();
+  await ask('SET h/a good');
+  const start = await revision();
+  await ask('SET h/a bad', 'XADD h/stream * f 1');
+  const shown = await revision();
+  expect((await diff(start))[1]).toMatchObject({ key: 'h/stream', revert: 'skip', reason: 'irreversible' });
+  expect(await ask('XADD h/stream * f 2', `REVERT h/ h0 ${start} IFUNCHANGED ${shown}`)).toBe(1);
+  expect(await ask(`REVERT h/ h0 ${shown} SKIPUNKEPT`)).toBe(1);
+  expect([await ask('GET h/a'), await ask('XLEN h/stream')]).toEqual(['bad', 2]);
+});
+
+it('refuses to replace a collection by the string that it was, and names it', async () => {
+  const { ask, revision } = await scene();
+  await ask('SET h/z text');
+  const start = await revision();
+  await ask('SET h/a 1', 'DEL h/z', 'HSET h/z f 1');
+  expect(await ask(`REVERT h/ h0 ${start}`)).toMatch(/"h\/z" is a collection .* nothing was done/);
+  expect(await ask('EXISTS h/a h/z')).toBe(2);
+});
+
+it('leaves a renewed key whose old deadline has passed', async () => {
+  const { cluster, ask, revision, diff } = await scene();
+  await ask('SET h/session ann PX 500');
+  const start = await revision();
+  await ask('EXPIRE h/session 1000');
+  await cluster.sleep(1_000);
+  expect(await diff(start)).toMatchObject([{ revert: 'skip', reason: 'renewed', previousTtlMs: 0 }]);
+  expect(await ask(`REVERT h/ h0 ${start}`, 'TTL h/session')).toBeGreaterThan(990);
+});
+
+it('fails if a lease has ended since the diff, which showed its key as left alone', async () => {
+  const { ask, revision } = await scene();
+  await ask('SET h/a plain');
+  const start = await revision();
+  await ask('DEL h/a', `LEASE h/a 1 ${id} 90000`);
+  const shown = await revision();
+  expect(await ask(`RELEASE ${id} h/a`, `REVERT h/ h0 ${start} IFUNCHANGED ${shown}`)).toMatch(/^ERR conflict/);
 });
 
 it('reverts a table with indexes only as a whole', async () => {
