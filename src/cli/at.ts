@@ -4,9 +4,9 @@
  * decides which step applies.
  */
 import type { Command } from 'commander';
-import { defaultNodes } from '../apps/terminal/call.js';
+import { defaultNodes, noteFlags } from '../apps/terminal/call.js';
 import { CliError } from '../apps/terminal/report.js';
-import { type Address, parseAddress, withoutLogin } from '../client/address.js';
+import { type Address, formatAddress, parseAddress, withoutLogin } from '../client/address.js';
 import { DATABASE_COUNT } from '../shared/protocol/databases.js';
 import { option } from './flag.js';
 import { addLogin, chooseDataDir, localCluster, localNodes, refusesClient, trustOtherMembers } from './login.js';
@@ -49,14 +49,36 @@ export function addAt(command: Command, role: Role, connects = () => true): Comm
   // Not bound to DISTRIBUTED_DATA_DIR: the variable adds a search location, while this flag replaces them all.
   addTls(command.addOption(option('--data-dir <directory>', dataDirHelp, values.directory)));
   let target: Target;
+  let isNamed = false;
   command.hook('preAction', async () => {
     if (!connects()) return;
-    target = (await explicitTarget(command)) ?? (await discoverTarget(role));
+    const explicit = await explicitTarget(command);
+    isNamed = explicit !== undefined && (!explicit.usesDataDir || command.getOptionValueSource('at') === 'cli');
+    target = explicit ?? (await discoverTarget(role));
     if (role === 'client' && target.usesDataDir) trustOtherMembers();
     command.setOptionValue('at', target.nodes);
   });
   addLogin(command, () => role === 'administrator' || target.usesDataDir === true, connects);
+  command.hook('preAction', () => noteFlags(connectionFlags(command, isNamed)));
   return command.hook('preAction', () => (target?.alsoNamed ? refuseTwoClusters(target) : undefined));
+}
+
+/** What a suggested command must repeat: the shell keeps its variables, and a password is never printed. */
+function connectionFlags(command: Command, isNamed: boolean): Record<string, string | undefined> {
+  const { at = [], db } = command.opts<{ at?: readonly values.NodeAddress[]; db?: number }>();
+  const typed = (name: string): string | undefined =>
+    command.getOptionValueSource(name) === 'cli' ? command.getOptionValue(name) : undefined;
+  const nodes = at.map((one) => (one.url?.tls ? 'rediss://' : '') + formatAddress(one));
+  return {
+    at: isNamed ? nodes.join(',') : undefined,
+    'data-dir': typed('dataDir'),
+    'tls-ca': typed('tlsCa'),
+    'tls-cert': typed('tlsCert'),
+    'tls-key': typed('tlsKey'),
+    user: typed('user') ?? at.find(({ url }) => url?.user)?.url?.user,
+    // At the prompt, SELECT changes the database.
+    db: db && command.name() !== 'cli' ? `${db}` : undefined,
+  };
 }
 
 async function refuseTwoClusters({ nodes, alsoNamed = [] }: Target): Promise<void> {

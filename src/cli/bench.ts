@@ -38,7 +38,7 @@ export async function runBenchCluster(addresses: readonly Address[], options: Be
   // Under `bench:`, so that a user with permissions for only that prefix can run the benchmark.
   const prefix = `bench:${randomBytes(4).toString('hex')}:`;
   const remedy = withInvocation(
-    `to delete them: distributed del --prefix ${prefix} --at ${formatAddress(addresses[0]!)}`,
+    `to delete them: distributed del --at ${formatAddress(addresses[0]!)} --prefix ${prefix}`,
   );
   const interruption = new AbortController();
   onSignals(

@@ -5,6 +5,7 @@ import {
   helpWithInvocation,
   invocationOf,
   noteCluster,
+  noteFlags,
   withInvocation,
 } from '../../src/apps/terminal/call.js';
 
@@ -50,6 +51,7 @@ describe('commands in messages', () => {
     setChannel(undefined);
     detectInvocation();
     noteCluster([]);
+    noteFlags({});
     setChannel(channel);
     process.argv = argv;
     vi.restoreAllMocks();
@@ -67,6 +69,19 @@ describe('commands in messages', () => {
     expect(withInvocation(withInvocation(text))).toBe(withInvocation(text));
     noteCluster(['127.0.0.1:8081']);
     expect(withInvocation(text)).toContain(' cluster memory-limit SIZE, or');
+  });
+
+  it('repeat the flags that reach the cluster, each once, and --db only where it exists', () => {
+    noteFlags({ at: 'db:1', 'tls-ca': 'my $ca.pem', user: undefined, db: '2' });
+    const flags = "--at db:1 --tls-ca 'my $ca.pem'";
+    const undo = withInvocation('run: distributed history revert a/ 5');
+    expect(undo).toBe(`run: distributed history revert ${flags} --db 2 a/ 5`);
+    expect(withInvocation(undo)).toBe(undo);
+    expect(withInvocation('distributed user add ann')).toBe(`distributed user add ${flags} ann`);
+    expect(withInvocation('distributed status --at other:1')).toBe(
+      "distributed status --at other:1 --tls-ca 'my $ca.pem'",
+    );
+    expect(withInvocation('distributed cert ca')).toBe('distributed cert ca');
   });
 
   it('use the program name that the user invoked, except under a supervisor', () => {

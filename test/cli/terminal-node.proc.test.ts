@@ -204,7 +204,7 @@ describe("a write to a table's key", () => {
     await other.askAll(['SET t#r/1 old']);
     const { terminal, ask } = await open(200);
     terminal.type('MSET plain 1 t#r/1 new\r');
-    await terminal.shows(`table put t JSON)\n${question}`);
+    await terminal.shows(`table put --at ${address} t JSON)\n${question}`);
     terminal.type(answer);
     await terminal.shows(`${reply}\n>`);
     expect(await ask('GET t#r/1')).toEqual([value]);
@@ -213,7 +213,7 @@ describe("a write to a table's key", () => {
   it('rolls a pasted transaction back if it is declined', async () => {
     const { terminal } = await open(200);
     terminal.type('BEGIN\rSET half 1\rDEL "t#r/a b"\rCOMMIT\r');
-    await terminal.shows(`table delete t 'a b')\n${question}`);
+    await terminal.shows(`table delete --at ${address} t 'a b')\n${question}`);
     terminal.type('n\r');
     await terminal.shows('this command failed: DEL "t#r/a b"\n>');
     expect(await other.askAll(['GET half'])).toEqual(['(nil)']);

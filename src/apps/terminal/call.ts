@@ -5,7 +5,8 @@
  * `node dist/cli/main.js`.
  *
  * A command for a cluster also needs the address of a node, unless one is at a default address. Often the author of the
- * message does not know an address that the reader can use, but this process does.
+ * message does not know an address that the reader can use, but this process does. It also repeats the flags with which
+ * the user has reached the cluster, such as `--tls-ca`.
  *
  * A node under a supervisor always writes the plain name, even in messages relayed from another machine. The supervisor
  * prints the node's output, and substitutes its own invocation.
@@ -13,6 +14,7 @@
 import { existsSync } from 'node:fs';
 import { basename, delimiter, isAbsolute, join, relative, sep } from 'node:path';
 import { type Address, defaultAddress, formatAddress } from '../../client/address.js';
+import { shellWord } from '../../client/tables/problems.js';
 
 /** The nodes that a command asks if the user names none: those of `distributed up`. */
 export const defaultNodes: readonly Address[] = [8080, 8081, 8082].map((port) => ({ ...defaultAddress, port }));
@@ -33,8 +35,9 @@ export interface Caller {
 }
 
 let invocation = name;
-/** The `--at` flag to append to suggested cluster commands; empty if the default addresses work. */
-let atFlag = '';
+/** The addresses for suggested commands; undefined if the default addresses work. */
+let knownNodes: string | undefined;
+let typedFlags: Readonly<Record<string, string | undefined>> = {};
 
 /** Detects how the user invoked this program. Until then, and under a supervisor, messages say `distributed`. */
 export function detectInvocation(): void {
@@ -52,7 +55,12 @@ export function detectInvocation(): void {
 /** Records the cluster's addresses, for the commands that this process suggests in its messages. */
 export function noteCluster(addresses: readonly string[]): void {
   const isDefault = defaultNodes.some((node) => addresses.includes(formatAddress(node)));
-  atFlag = isDefault || addresses.length === 0 ? '' : ` --at ${quoted(addresses.join(','))}`;
+  knownNodes = isDefault || addresses.length === 0 ? undefined : addresses.join(',');
+}
+
+/** Records the values of the flags that say how to reach the cluster, by their names. */
+export function noteFlags(flags: typeof typedFlags): void {
+  typedFlags = flags;
 }
 
 export function invocationOf({ argv0, script, cwd, path, npmScript, exists }: Caller): string {
@@ -73,18 +81,32 @@ function shortest(file: string, cwd: string): string {
   return fromHere.startsWith('..') || isAbsolute(fromHere) ? file : fromHere;
 }
 
-const quoted = (word: string): string => (/^[\w./:,\\@+-]+$/.test(word) ? word : `"${word}"`);
+/** Double quotes also work on Windows, but a shell expands some characters within them. */
+const quoted = (word: string): string =>
+  /^[\w./:,\\@+-]+$/.test(word) ? word : /[$`"!]/.test(word) ? shellWord(word) : `"${word}"`;
 
 /** Matches the program name where it starts a command: before a flag, a subcommand or a help column. */
 const command =
-  /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|compare|del|du|export|get|help|history|import|list|lock|recover|set|status|table|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
+  /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|compare|del|du|export|get|help|history|import|list|locks?|recover|set|status|table|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
 
+/** Matches a command that connects to a cluster, and the flags that it has already. */
 const clusterCommand =
-  /\bdistributed (?:cache add|history revert|cluster (?:add|databases enable|memory-limit|remove|status|transfer)|status(?=;))\b(?! --at )/g;
+  /(?<![\w./'-])distributed ((?:backup (?:follow|save)|cluster databases enable|(?:cache|cluster|history|table|user) (?!databases)[a-z-]+|compare|del|du|export|get|import|list|locks?|set|status|watch)\b)((?: --(?:at|data-dir|tls-\w+|user|db) (?:"[^"]*"|'[^']*'|\S+))*)/g;
 
-/** Rewrites the commands in a text with the user's invocation and `--at`, so that they can be pasted. */
+function withFlags(found: string, subcommand: string, present: string): string {
+  const { db, ...others } = typedFlags;
+  const flags = {
+    ...others,
+    at: others.at ?? knownNodes,
+    db: /^(backup|cache|cluster|compare|export|import|status|user)/.test(subcommand) ? undefined : db,
+  };
+  const missing = Object.entries(flags).filter(([flag, value]) => value && !present.includes(` --${flag} `));
+  return found + missing.map(([flag, value]) => ` --${flag} ${quoted(value!)}`).join('');
+}
+
+/** Rewrites the commands in a text with the user's invocation and connection flags, so that they can be pasted. */
 export const withInvocation = (text: string): string =>
-  text.replace(clusterCommand, (found) => found + atFlag).replace(command, () => invocation);
+  text.replace(clusterCommand, withFlags).replace(command, () => invocation);
 
 /** Like `withInvocation`, for two-column help text. Keeps the second column aligned where the command fits. */
 export function helpWithInvocation(text: string): string {

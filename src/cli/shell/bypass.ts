@@ -4,6 +4,7 @@ import { withInvocation } from '../../apps/terminal/call.js';
 import { encodeLine } from '../../client/line-codec.js';
 import { catalogKey } from '../../client/tables/layout.js';
 import { isCatalog, type TableKey, tableKeyOf } from '../../client/tables/open.js';
+import { shellWord } from '../../client/tables/problems.js';
 import type { ClusterClient } from './cluster-client.js';
 import { keysOfLine } from './denied.js';
 import { withOwnConnection } from './keys.js';
@@ -56,8 +57,6 @@ async function readCatalog(name: string, { nodes, authLine, database }: Session)
   return reason;
 }
 
-const shellQuoted = (arg: string): string => (/^[\w./:@-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", `'\\''`)}'`);
-
 function tableCommand(command: string, { name, kind, rest }: TableKey, database: number): string {
   const deletes = ['DEL', 'DELEX', 'GETDEL', 'UNLINK'].includes(command);
   const args = {
@@ -65,5 +64,6 @@ function tableCommand(command: string, { name, kind, rest }: TableKey, database:
     entry: ['verify', name, '--repair'],
     catalog: [deletes ? 'drop' : 'show', name],
   }[kind];
-  return `${withInvocation('distributed table')} ${args.map(shellQuoted).join(' ')}${database ? ` --db ${database}` : ''}`;
+  const [verb, ...operands] = args.map(shellWord);
+  return `${withInvocation(`distributed table ${verb}`)} ${operands.join(' ')}${database ? ` --db ${database}` : ''}`;
 }

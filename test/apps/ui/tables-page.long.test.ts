@@ -175,12 +175,12 @@ describe("a table's keys", () => {
     const table = await create('typed');
     await go('Console');
     await run('DEL typed#r/u1', '…');
-    await shows(region('Console'), 'table delete typed u1');
+    await shows(region('Console'), /table delete --at \S+ typed u1/);
     await shows(alerts(), 'Bypass the table? [y/N]');
     await page.keyboard.press('Enter');
     await shows(region('Console'), 'ERR cancelled');
     await run('DEL typed#r/u2', '…');
-    await shows(region('Console'), 'table delete typed u2');
+    await shows(region('Console'), /table delete --at \S+ typed u2/);
     await button('Yes').click();
     await shows(region('Console'), '(integer) 1');
     expect((await table.page('id')).items).toEqual([user(0), user(1)]);

@@ -79,7 +79,7 @@ it('says that it serves only the declared prefixes once the history of all keys 
   await cli('history add config/');
   await stop(first);
   const second = await start();
-  await until('the notice', hangMs, () => second.stderr.includes('history add --all'));
+  await until('the notice', hangMs, () => /history add --at \S+ --all/.test(second.stderr));
   await expect(etcdctl('put /service/a 1')).rejects.toThrow('history add');
   await cli('history add /service/');
   expect(await etcdctl('put /service/a 1')).toBe('OK\n');
