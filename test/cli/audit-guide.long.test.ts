@@ -56,8 +56,8 @@ it('the guide finds who changed the settings, and rolls them back', async () => 
   writeFileSync(join(cwd, 'deploy.mjs'), source);
   expect(await shell(`"${process.execPath}" deploy.mjs`, deploy)).toBe('deploy 20\ndeploy 5000\n');
 
-  const trim = `${/distributed history trim [^`]+/.exec(guide)![0]} --yes`;
+  const trim = `${/distributed history trim [^`]+/.exec(guide)![0]} --yes`.replace('password', 'checkout');
   await expect(shell(trim, alice)).rejects.toThrow(/code 3.*may not administer/s);
   await shell(trim, administrator);
-  await expect(shell(show!, auditor)).rejects.toThrow(/code 1.*has not changed/s);
+  expect(await shell(show!, auditor)).toMatch(/deploy\tset\t\(erased\)/);
 });

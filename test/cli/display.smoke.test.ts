@@ -27,7 +27,7 @@ describe("the CLI's display of a reply", () => {
     [
       'HISTORY KEY k',
       '{"floor":2,"versions":[{"revision":9,"date":60500,"author":null,"key":"k","value":["hash"]}],"next":9}',
-      'revision  time UTC             author  value\n       9  1970-01-01 00:01:00   (nil)  (hash, not kept)\nfloor: 2; next: 9',
+      'revision  time UTC                 author  value\n       9  1970-01-01 00:01:00.500   (nil)  (hash, not kept)\nfloor: 2; next: 9',
     ],
     ['HISTORY KEY k', '{"floor":2,"versions":[],"next":null}', '(empty)\nfloor: 2; next: (nil)'],
     [

@@ -1,4 +1,7 @@
 /** `distributed history`, `--as-of`, and the history of a table's record. */
+import { execFile } from 'node:child_process';
+import { tmpdir } from 'node:os';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { complete, hint } from '../../src/cli/shell/completion.js';
 import { connect } from '../../src/client/client.js';
@@ -72,7 +75,7 @@ describe('a declaration', () => {
     expect(await output('status')).not.toContain('history');
     expect(await output('history add d/ --keep 90d --size 2MiB')).toContain('are kept, for 90d, in up to 2.0 MiB');
     await set('d/a', '1');
-    expect(await output('history list')).toMatch(/^"d\/" +90d +\d+ B of 2.0 MiB +\d+ +DATE$/m);
+    expect(await output('history list')).toMatch(/^"d\/" +kept +90d +\d+ B of 2.0 MiB +\d+ +DATE$/m);
     await until('the status has it', hangMs, async () =>
       /^history: \d+ B, back to DATE$/m.test(await output('status')),
     );
@@ -117,7 +120,7 @@ it.each([
   ['history revert  5 --yes', 'the prefix is empty'],
   ['history revert a/ 2h ago', 'takes <prefix>|--all <when>'],
   ['history diff a/ 14:04', 'no time zone'],
-  ['history diff a/ 9999-01-01T00:00Z', 'in the future'],
+  ['history trim a/ --before 3m', 'minutes or months'],
   ['get a --as-of yesterday', 'a revision, a date'],
 ])('%s is a usage error', async (line, reason) => {
   expect(await run(line)).toMatchObject({ code: 2, stderr: has(reason) });
@@ -180,6 +183,7 @@ describe('reading', () => {
 
 describe('revert', () => {
   const state = (prefix: string) => output(`list ${prefix} --values`);
+  const commandIn = (text: string) => /history revert .*/.exec(text)![0];
 
   it('prints its plan and, without a terminal, the command that applies exactly that', async () => {
     const { good } = await withMistake('p/');
@@ -187,7 +191,6 @@ describe('revert', () => {
     expect(plan).toMatchObject({ code: 2, stderr: has('restore 2 keys and delete 1') });
     expect(plan.stdout.replace(/\t\d.*/g, '')).toBe('set\tp/a\n- bad\n+ good\nset\tp/b\n+ kept\ndelete\tp/c\n- new\n');
     expect(plan.stderr).toContain(`main.js history revert --at ${at} p/ ${good} --yes --if-unchanged `);
-    const commandIn = (text: string) => /history revert .*/.exec(text)![0];
     await set('p/d', 'unseen');
     expect(await run(commandIn(plan.stderr))).toMatchObject({ code: 1, stderr: has('has changed since') });
     const mistaken = await state('p/');
@@ -202,7 +205,8 @@ describe('revert', () => {
     const { good } = await withMistake('q/');
     async function answer(text: string, meanwhile?: () => Promise<unknown>) {
       const asking = terminal(`history revert q/ ${good}`);
-      await asking.shows('Restore 2 keys and delete 1? [y/N]');
+      await asking.shows('? [y/N]');
+      expect(asking.screen.replaceAll('\n', '')).toContain(`Restore 2 keys and delete 1, back to revision ${good} (20`);
       await meanwhile?.();
       asking.type(`${text}\n`);
       return [await asking.exited, await db.get('q/a')];
@@ -220,13 +224,82 @@ describe('revert', () => {
     await db.delete('h/hash');
     await set('h/a', '2');
     const refused = await run(`history revert h/ ${before} --yes`);
-    expect(refused).toMatchObject({ code: 3, stdout: has('refuse\th/hash'), stderr: has('1 key are not kept') });
+    expect(refused).toMatchObject({ code: 3, stdout: has('refuse\th/hash'), stderr: has('"h/hash" was a coll') });
     expect(await db.get('h/a')).toBe('2');
+    expect(await output(`${commandIn(refused.stderr)} --yes`)).toMatch(/reverted 1 key .* left 1 alone/);
   });
 });
 
+describe('a revert on the worst day', () => {
+  it('takes one key with --key, and refuses a pattern', async () => {
+    await output('history add cfg/');
+    await set('cfg/db', 'old');
+    const good = await set('cfg/db_password', 'old');
+    for (const key of ['cfg/db', 'cfg/db_password']) await set(key, 'new');
+    expect(await run(`history revert cfg/* ${good} --yes`)).toMatchObject({ code: 2, stderr: has('ordinary char') });
+    expect(await run(`history revert cfg/db ${good}`)).toMatchObject({ code: 2, stderr: has('pass --key') });
+    expect(await run(`history revert --key cfg/db ${good} --yes`)).toMatchObject({ code: 0, stderr: has(' --key ') });
+    expect([await db.get('cfg/db'), await db.get('cfg/db_password')]).toEqual(['old', 'new']);
+  });
+
+  it('shows TTLs, and does not run a plan in which one has ended', async () => {
+    await output('history add ttl/');
+    await db.set('ttl/flag', 'on', { ttlMs: 3_600_000 });
+    const good = await set('ttl/other', '1');
+    await set('ttl/flag', 'off');
+    const { stdout, stderr } = await run(`history revert ttl/ ${good}`);
+    expect(stdout).toMatch(/- off\n\+ on\t\(TTL 3\d{3}s\)/);
+    // A plan of another hour has another verdict.
+    const other = /history revert .*/.exec(stderr)![0].replace(/(?<=@)\d+/, (time) => `${Number(time) + 3_600_000}`);
+    expect(await run(other)).toMatchObject({ code: 1, stdout: has('had a TTL that has ended') });
+  });
+
+  it('says beforehand that its undo would not fit, and prints none', async () => {
+    const [{ floor }] = (await objects('history add small/ --size 1MiB'))!;
+    for (const key of ['small/a', 'small/b']) await set(key, 'x'.repeat(600_000));
+    const { code, stderr } = await run(`history revert small/ ${floor} --yes`);
+    expect([code, stderr]).toEqual([0, expect.stringMatching(/^[^\n]*cannot be undone[^\n]*\n$/)]);
+  });
+
+  it('prints an undo that a shell runs as it is, with the flags that reach the cluster', async () => {
+    const prefix = "odd/\t'$x distributed history list ";
+    const flags = ['--db', '3', '--data-dir', cluster.directory];
+    const [{ floor }] = (await objects('history add odd/ --db 3'))!;
+    await output('set', `${prefix}a`, '1', ...flags);
+    const { stderr } = await runProgram(['history', 'revert', prefix, `${floor}`, '--yes', ...flags]);
+    const undo = /to undo this: (.*)/.exec(stderr)![1]!;
+    expect(undo).toContain('--data-dir');
+    await promisify(execFile)('bash', ['-c', undo.replace('history revert', '$& --yes')], { cwd: tmpdir() });
+    expect(await output('get', `${prefix}a`, ...flags)).toBe('1');
+  });
+
+  it("decides what is future by the cluster's clock", async () => {
+    await withMistake('f/');
+    expect(await run('history diff f/ 9999-01-01T00:00Z')).toMatchObject({ code: 2, stderr: has('in the future') });
+    const [{ date }] = (await objects('history show f/c'))!;
+    const slowClock = `--import=data:text/javascript,Date.now=(now=>()=>now()-36e5)(Date.now)`;
+    const env = { DISTRIBUTED_AT: at, NODE_OPTIONS: slowClock };
+    const asOf = ['get', 'f/c', '--as-of', new Date(date).toISOString()];
+    expect(await runProgram(asOf, { env })).toMatchObject({ code: 0, stdout: 'new' });
+  });
+});
+
+it('log and diff read all histories, and show suggests the log for a prefix', async () => {
+  for (const prefix of ['one/', 'two/']) await output(`history add ${prefix} --db 4`);
+  const [, { floor }] = (await objects('history list --db 4'))!;
+  for (const line of ['set two/a 1', 'set one/a 2', 'del two/a']) await output(`${line} --db 4`);
+  expect((await output(`history log --db 4 --since ${floor}`)).replace(/^\d+\t/gm, '')).toBe(
+    'DATE\tdefault\tset\ttwo/a\t1\nDATE\tdefault\tset\tone/a\t2\nDATE\tdefault\tdelete\ttwo/a\n',
+  );
+  expect(await objects('history log two/ --db 4 --author default')).toMatchObject([{ value: '1' }, { previous: '1' }]);
+  expect(await output('history log --db 4 --author nobody')).toBe('');
+  expect(await run('history log --db 4 --since 30d')).toMatchObject({ code: 0, stderr: has('begins later') });
+  expect(await objects(`history diff --all ${floor} --db 4`)).toMatchObject([{ key: 'one/a' }]);
+  expect(await run('history show one/ --db 4')).toMatchObject({ code: 1, stderr: has('history log --db 4 one/') });
+});
+
 it('the prompt completes and hints the forms of HISTORY', () => {
-  expect(complete('history ')[1]).toMatchObject({ choices: { length: 6 } });
+  expect(complete('history ')[1]).toMatchObject({ choices: { length: 8 } });
   expect(complete('history di')[1]).toMatchObject({ choices: ['diff '] });
   expect(complete('HISTORY KEY K')).toEqual(['K', 'key']);
   expect(complete('HISTORY DIFF a b 5 U')[1]).toMatchObject({ choices: ['UNTIL '] });
@@ -240,5 +313,7 @@ it('the prompt explains and tabulates HISTORY, and runs REVERT', async () => {
   await prompt.shows('>');
   prompt.type(`HELP REVERT\nHELP history\nHISTORY KEY prompt/a\nREVERT prompt/ prompt0 ${good}\n`);
   await prompt.shows('(integer) 3\n>');
-  expect(prompt.screen).toMatch(/IFUNCHANGED.*HISTORY DATE key unix-ms.*\d\d:\d\d:\d\d +default +set +bad +good/s);
+  expect(prompt.screen).toMatch(
+    /IFUNCHANGED.*HISTORY DATE key unix-ms.*\d\d:\d\d:\d\d\.\d{3} +default +set +bad +good/s,
+  );
 });

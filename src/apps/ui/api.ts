@@ -7,6 +7,7 @@
  * - `api/events` is a WebSocket. The server sends `ServerEvent`s as JSON, and the page `ConsoleInput`s.
  */
 import type { Usage } from '../../client/usage.js';
+import type { Consent, RevertAction, RevertReason, Terms } from '../../shared/protocol/revert.js';
 import type { Shortage } from '../../shared/protocol/shortage.js';
 
 /**
@@ -253,8 +254,14 @@ export interface DeclaredHistory {
   readonly oldestDate: number | null;
 }
 
-/** Up to 4,096 characters of a string, the type of contents that are not kept, or null for an absent key. */
-export type KeptValue = { readonly text: Bytes; readonly isCut: boolean } | { readonly type: string } | null;
+/**
+ * Up to 4,096 characters of a string from `offset` on, the type of contents that are not kept, or null for an absent
+ * key.
+ */
+export type KeptValue =
+  | { readonly text: Bytes; readonly offset: number; readonly isCut: boolean }
+  | { readonly type: string }
+  | null;
 
 /** When a key changed, and by whom. An expiry has no author. */
 export interface Stamp {
@@ -269,24 +276,52 @@ export interface Transition extends Stamp {
   readonly value: KeptValue;
 }
 
+export type Version = Transition & { readonly type: string };
+
 export interface VersionPage {
   /** Every change after this revision is kept. */
   readonly floor: number;
-  readonly versions: readonly (Transition & { readonly type: string })[];
+  readonly versions: readonly Version[];
   readonly next: number | null;
 }
 
-export type RevertAction = 'set' | 'delete' | 'skip' | 'refuse';
+/** The keys with a prefix, or one key, since a revision, a date or a period as the user has typed it. */
+export interface HistoryQuery {
+  readonly prefix: Bytes;
+  readonly isOneKey?: boolean;
+  readonly since: string;
+}
 
-/** The keys that differ between the revisions `since` and `revision`. */
+export interface LogPage {
+  readonly changes: readonly Version[];
+  /** The histories that begin after the moment, and those that the user may not read as a whole. */
+  readonly late: readonly { readonly prefix: Bytes; readonly floor: number }[];
+  readonly denied: readonly Bytes[];
+  readonly next: string | null;
+}
+
+export interface PlanEntry extends Transition {
+  readonly revert: RevertAction;
+  readonly reason: RevertReason | null;
+  readonly previousTtlMs: number | null;
+  readonly ttlMs: number | null;
+}
+
+/** What takes the keys from the revision `terms.until` back to `since`, whose date is `date`. */
 export interface Diff {
   readonly since: number;
-  readonly revision: number;
-  /** The first 200 of `total`. */
-  readonly entries: readonly (Transition & { readonly revert: RevertAction })[];
+  readonly date: number | null;
+  readonly terms: Terms;
+  /** The first 200 of `total`. Index entries of tables come last. */
+  readonly entries: readonly PlanEntry[];
   readonly total: number;
   /** How many of all these keys a revert would treat in each way. */
   readonly plan: Readonly<Record<RevertAction, number>>;
+  readonly blocker: PlanEntry | undefined;
+  readonly drops: readonly string[];
+  readonly isTooLarge: boolean;
+  /** What the undo needs. Null if it would not fit into the history. */
+  readonly undo: Consent | null;
 }
 
 // ── Locks ────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -598,10 +633,11 @@ export interface Requests {
   histories: { request: Done; reply: { histories: readonly DeclaredHistory[] } };
   /** Up to 20 versions, newest first. `before` is the `next` of the page before. Null if the key has no history. */
   versions: { request: { key: Bytes; before?: number }; reply: { page: VersionPage | null } };
-  /** `since` is a revision, a date or a period, as the user has typed it. */
-  diff: { request: { prefix: Bytes; since: string }; reply: Diff };
-  /** Takes the revisions of a diff. Fails with `conflict` if a key has changed after `revision`. */
-  revert: { request: { prefix: Bytes; since: number; revision: number }; reply: { changed: number } };
+  /** About 50 changes, oldest first. `after` is the `next` of the page before. An empty `since` means all. */
+  log: { request: HistoryQuery & { author?: Bytes; after?: string }; reply: LogPage };
+  diff: { request: HistoryQuery & Consent; reply: Diff };
+  /** Takes `since` and the terms of a diff. Fails with `conflict` if it would not do what that diff shows. */
+  revert: { request: Omit<HistoryQuery, 'since'> & Terms & { since: number }; reply: { changed: number } };
   /** Selects the prefix for a tab's `changes` events, or none if null. Must be repeated after each `hello`. */
   watch: { request: { tab: string; prefix: Bytes | null }; reply: Done };
   /**

@@ -1,6 +1,7 @@
 /** Checks the JSON of a request. Each function returns a field, or throws a UiError that says what it should be. */
 
 import { databaseForm, isDatabase } from '../../shared/protocol/databases.js';
+import type { Consent } from '../../shared/protocol/revert.js';
 import type { Bytes, Edit, Expectation, RecordEdit, RecordQuery, Search } from './api.js';
 import { UiError } from './problem.js';
 
@@ -49,6 +50,13 @@ export const search = (from: Fields): Search => ({
   pattern: optionalBytes(from, 'pattern'),
   type: from.type === undefined ? undefined : keyType(from),
 });
+
+export const selection = (from: Fields) => ({ prefix: bytes(from, 'prefix'), isOneKey: from.isOneKey === true });
+
+export function consent({ skipUnkept, dropIndexes = [] }: Fields): Consent {
+  if (!Array.isArray(dropIndexes)) throw invalidField('dropIndexes', 'an array of names');
+  return { skipUnkept: skipUnkept === true, dropIndexes: dropIndexes.map(String) };
+}
 
 /** The table itself checks the conditions. */
 export const recordQuery = (from: Fields): RecordQuery => ({

@@ -17,7 +17,7 @@ import { ClientReader } from './clients.js';
 import { DemoLoad } from './demo.js';
 import { applyEdit } from './edits.js';
 import { Engines } from './engines.js';
-import { readDiff, readHistories, readVersions, revert } from './history.js';
+import { readDiff, readHistories, readLog, readVersions, revert } from './history.js';
 import { type HttpServer, listen, type Routes } from './http.js';
 import { readFolders, readKeys, readValue } from './keys.js';
 import { Locks } from './locks.js';
@@ -149,16 +149,22 @@ class Api implements Routes {
       const before = request.before === undefined ? undefined : check.integer(request, 'before', 0);
       return { page: await this.#withCore(request, (core) => readVersions(core, key, before)) };
     },
+    log: (request) => {
+      const text = check.bytes(request, 'since');
+      const since = text === '' ? undefined : this.#momentOf(text);
+      const query = { ...check.selection(request), since, author: check.optionalBytes(request, 'author') };
+      const after = check.optionalBytes(request, 'after');
+      return this.#withCore(request, (core) => readLog(core, query, after));
+    },
     diff: (request) => {
-      const prefix = check.bytes(request, 'prefix');
       const since = this.#momentOf(check.bytes(request, 'since'));
-      return this.#withCore(request, (core) => readDiff(core, prefix, since));
+      return this.#withCore(request, (core) => readDiff(core, check.selection(request), since, check.consent(request)));
     },
     revert: async (request) => {
-      const prefix = check.bytes(request, 'prefix');
       const since = check.integer(request, 'since', 0);
-      const revision = check.integer(request, 'revision', 0);
-      return { changed: await this.#withCore(request, (core) => revert(core, prefix, since, revision)) };
+      const time = request.time === undefined ? undefined : check.integer(request, 'time', 0);
+      const terms = { ...check.consent(request), until: check.integer(request, 'until', 0), time };
+      return { changed: await this.#withCore(request, (core) => revert(core, check.selection(request), since, terms)) };
     },
     locks: (request) => this.#locks.list(this.#link(request), check.bytes(request, 'prefix')),
     streams: (request) => this.#streams.list(this.#link(request), check.bytes(request, 'prefix')),

@@ -14,34 +14,51 @@ function parsePeriod(text: string): number | undefined {
   return hasUnit(text) && ms <= maxPeriodMs ? ms : undefined;
 }
 
+const agoMsOf = (text: string): number | undefined => (text === 'now' ? 0 : parsePeriod(text.replace(/ ago$/, '')));
+
+function refuseMonths(text: string, ms: number): void {
+  if (/^[\d.]+ ?m( ago)?$/.test(text) && ms < msByUnit.h)
+    throw new InvalidArgumentError('It could be minutes or months; write 3 minutes as 3min, and 3 months as 90d.');
+}
+
 /** A period such as 12h or 7d, in ms. 3ms and 3m are refused, because they are more likely meant as months. */
 export function period(text: string): number {
   const ms = parsePeriod(text);
   if (ms === undefined || ms < msByUnit.s)
     throw new InvalidArgumentError('It should be a time with its unit, such as 12h or 7d; write 3 months as 90d.');
-  if (text.endsWith('m') && ms < msByUnit.h)
-    throw new InvalidArgumentError('It could be minutes or months; write 3 minutes as 180s, and 3 months as 90d.');
+  refuseMonths(text, ms);
   return ms;
 }
 
 /** Parses `2030-01-31T14:04Z`, `14:04Z` (within the last 24 hours) or `10m` (ago) into Unix milliseconds. */
 export const moment = (text: string): number => momentAt(text, Date.now());
 
-export const whenForm = 'a revision, a date such as 2030-01-31T14:04Z, or a period such as "2h ago"';
+export const whenForm = 'a revision, a date such as 2030-01-31T14:04Z, a period such as "2h ago", or now';
 
-/** Parses a revision, or else a moment that has passed. A period counts from the cluster's clock. */
+/** Parses a revision, a period or a date. Only the cluster's clock decides what is past (`resolveMoment`). */
 export function when(text: string): Moment {
   if (/^\d{1,15}$/.test(text.trim())) return Number(text);
-  const agoMs = parsePeriod(text.trim().replace(/ ago$/, ''));
-  if (agoMs !== undefined) return { agoMs };
-  const ms = momentAt(text, Date.now(), whenForm);
-  if (ms > Date.now()) throw new InvalidArgumentError(`It lies in the future; it is ${new Date().toISOString()} now.`);
-  return new Date(ms);
+  const agoMs = agoMsOf(text.trim());
+  return agoMs === undefined ? new Date(momentAt(text, Date.now(), whenForm)) : { agoMs };
+}
+
+/** Like `when`, for a command that erases. */
+export function unambiguousWhen(text: string): Moment {
+  refuseMonths(text.trim(), agoMsOf(text.trim()) ?? 0);
+  return when(text);
 }
 
 export function momentAt(input: string, nowMs: number, form = momentForm): number {
-  const text = input.trim();
-  const agoMs = parsePeriod(text.replace(/ ago$/, ''));
+  const text = input
+    .trim()
+    // Go adds the zone's name to its offset, and a monotonic clock.
+    .replace(/^(\d{4}-.* [+-]\d{4}) [\w+-]+( m=[+-][\d.]+)?$/, '$1')
+    // systemd begins with the weekday, and names the local zone.
+    .replace(
+      /^[a-z]{3} (\d{4}-\S+) (\S+) (\S+)$/i,
+      (_, day, time, zone) => `${day} ${time} ${localOffset(`${day}T${time}`, zone)}`,
+    );
+  const agoMs = agoMsOf(text);
   if (agoMs !== undefined) return nowMs - agoMs;
   const [, day, time, seconds = '', zone = ''] = datePattern.exec(text) ?? [];
   if (day === undefined && time === undefined) return parseTextualDate(text, form);
@@ -57,6 +74,14 @@ export function momentAt(input: string, nowMs: number, form = momentForm): numbe
   return day ? ms - offset : ms - offset + Math.floor((nowMs - ms + offset) / dayMs) * dayMs;
 }
 
+/** Abbreviations are ambiguous, so only that of this machine's zone becomes an offset. */
+function localOffset(localDate: string, zone: string): string {
+  const nameIn = (locale: string, timeZoneName: 'short' | 'shortOffset'): string =>
+    new Date(localDate).toLocaleString(locale, { timeZoneName }).split(' ').at(-1)!;
+  const isLocal = ['en-US', 'en-GB', 'en-IN', 'en-AU'].some((locale) => nameIn(locale, 'short') === zone);
+  return isLocal ? nameIn('en-US', 'shortOffset') : zone;
+}
+
 /** Returns the zone's offset in ms. `localDateText` is the date without its zone, for the error message. */
 function offsetOf(zone: string, localDateText: string): number {
   const [isZone, sign, hours = '0', minutes = '0'] = zonePattern.exec(zone) ?? [];
@@ -68,9 +93,10 @@ function offsetOf(zone: string, localDateText: string): number {
   );
 }
 
-/** Parses the date formats of `date -u`, `date -R` and HTTP. */
+/** Parses the date formats of `date -u`, `date -R`, git and HTTP. */
 function parseTextualDate(text: string, form: string): number {
-  const isComplete = /^[a-z]{3},? .*\b\d{4}\b/i.test(text) && /\d:\d\d ([AP]M )?(UTC|GMT|[+-]\d{4})\b/.test(text);
+  const isComplete =
+    /^[a-z]{3},? .*\b\d{4}\b/i.test(text) && /\d:\d\d ([AP]M |\d{4} )?(UTC|GMT|[+-]\d{4})\b/.test(text);
   const ms = isComplete ? Date.parse(text) : Number.NaN;
   if (Number.isNaN(ms)) throw new InvalidArgumentError(`It should be ${form}.`);
   // A day beyond the end of its month would overflow into the next one.

@@ -146,8 +146,8 @@ const numberOf = (json: Json): number => Number(cellOf(json).text);
 const optionalCell = (json: Json | undefined): Cell => (json && typeof json === 'string' ? cellOf(json) : { text: '' });
 
 /** Formats a timestamp, omitting the date if it is today. */
-function timeOf(unixSeconds: Json): Cell {
-  const time = new Date(1_000 * numberOf(unixSeconds)).toJSON()?.slice(0, 19) ?? '';
+function timeOf(unixSeconds: Json, length = 19): Cell {
+  const time = new Date(Math.round(1_000 * numberOf(unixSeconds))).toJSON()?.slice(0, length) ?? '';
   return { text: time.replace(new Date().toJSON().slice(0, 11), '').replace('T', ' ') };
 }
 
@@ -159,7 +159,8 @@ function historyField(name: string, json: Json): [name: string, json: Json] {
   const ms = numberOf(json);
   return [
     name === 'date' ? 'time UTC' : 'oldest UTC',
-    Number.isNaN(ms) ? json : timeOf({ literal: `${ms / 1_000}` }).text,
+    // Without its milliseconds, the date of a version would select the state before it.
+    Number.isNaN(ms) ? json : timeOf({ literal: `${ms / 1_000}` }, name === 'date' ? 23 : 19).text,
   ];
 }
 

@@ -1,117 +1,85 @@
-/** `history diff` and `history revert`. Each resolves with its exit code. */
+/** `history log` and `history diff`, which read all histories under a prefix. Each resolves with its exit code. */
 
-import { noteCluster } from '../../apps/terminal/call.js';
 import { CliError, printNotice } from '../../apps/terminal/report.js';
-import { pluralize } from '../../apps/transfer/streams.js';
-import { formatAddress } from '../../client/address.js';
-import { hasCode } from '../../client/core/errors.js';
-import { prefixRange } from '../../client/db/keys.js';
-import type { Moment } from '../../client/history/history.js';
+import type { Core } from '../../client/core/core.js';
+import { logPages, type Part, partsOf } from '../../client/history/log.js';
 import {
   diffPages,
-  revertCommand,
-  revisionAt,
+  hasPrefix,
+  type Moment,
+  resolveMoment,
+  type StoredChange,
   type StoredDifference,
-  type StoredValue,
 } from '../../client/history/pages.js';
-import { shellWord } from '../../client/tables/problems.js';
-import { isConfirmed } from '../confirm.js';
 import { quoteIfAmbiguous, textOf } from '../display/words.js';
 import { withCluster } from '../verbs/cluster.js';
-import { jsonLine, paint, print, warnOfPattern } from '../verbs/output.js';
+import { paint, print, warnOfPattern } from '../verbs/output.js';
 import type { HistoryFlags } from './flags.js';
-import { stampCells, transitionJson, valueText } from './format.js';
+import { entryText, refuseFuture, scopeText, stampCells, transitionJson, valueText } from './format.js';
 
-function entryText(word: string, entry: StoredDifference, from: StoredValue, to: StoredValue): string {
-  const lines = [
-    [paint('bold', word), paint('cyan', quoteIfAmbiguous(textOf(entry.key))), ...stampCells(entry)].join('\t'),
-  ];
-  if (from) lines.push(`${paint('red', '-')} ${valueText(from)}`);
-  if (to) lines.push(`${paint('green', '+')} ${valueText(to)}`);
-  return `${lines.join('\n')}\n`;
+const nameOf = (prefix: Buffer): string => scopeText(textOf(prefix), undefined);
+const beginningOf = ({ prefix, floor }: Part): string =>
+  `the history of ${nameOf(prefix)} begins later, at revision ${floor}`;
+
+async function readableParts(core: Core, prefix: string, since: Moment | undefined, { key }: HistoryFlags) {
+  const selection = { database: core.database, prefix: Buffer.from(prefix), isOneKey: key };
+  const { parts, denied } = await partsOf(core.read.bind(core), selection, since).catch(refuseFuture);
+  for (const one of denied)
+    printNotice(`${nameOf(one)} is left out, because this user may not read all of it; name a longer prefix`);
+  return parts;
+}
+
+function logLine(change: StoredChange): string {
+  const key = paint('cyan', quoteIfAmbiguous(textOf(change.key)));
+  return `${[...stampCells(change), change.type, key, ...(change.value ? [valueText(change.value)] : [])].join('\t')}\n`;
+}
+
+export function log(prefix: string, flags: HistoryFlags): Promise<number> {
+  return withCluster(flags, async (core) => {
+    const parts = await readableParts(core, prefix, flags.since, flags);
+    for (const part of parts) if (flags.since !== undefined && part.since === undefined) printNotice(beginningOf(part));
+    let isEmpty = true;
+    for await (const { changes } of logPages(core.read.bind(core), parts)) {
+      const shown = changes.filter(({ author }) => flags.author === undefined || author?.toString() === flags.author);
+      isEmpty &&= changes.length === 0;
+      if (!(await print(shown.map(flags.json ? transitionJson : logLine).join('')))) break;
+    }
+    return finish(isEmpty, prefix);
+  });
+}
+
+function finish(isEmpty: boolean, prefix: string): number {
+  if (isEmpty && process.stderr.isTTY) printNotice('no key has changed');
+  if (isEmpty) warnOfPattern(prefix);
+  return 0;
 }
 
 function changeText(entry: StoredDifference): string {
   const { previous, value } = entry;
-  return entryText(previous === null ? 'added' : value === null ? 'deleted' : 'changed', entry, previous, value);
-}
-
-/** The reverse of `changeText`: from the present value to the one that the revert leaves. */
-function planText(entry: StoredDifference): string {
-  const action = `${entry.revert}`;
-  return entryText(
-    action,
-    entry,
-    action === 'skip' ? null : entry.value,
-    /set|refuse/.test(action) ? entry.previous : null,
-  );
+  return entryText(previous === null ? 'added' : value === null ? 'deleted' : 'changed', entry, false);
 }
 
 export function diff(prefix: string, start: Moment, end: Moment | undefined, flags: HistoryFlags): Promise<number> {
   return withCluster(flags, async (core) => {
     const read = core.read.bind(core);
-    const since = await revisionAt(read, prefix, start);
-    const until = end === undefined ? undefined : await revisionAt(read, prefix, end);
-    if (until !== undefined && until < since) throw new CliError('name the earlier moment first', 2);
+    const parts = await readableParts(core, prefix, start, flags);
+    let present: number | undefined;
     let isEmpty = true;
-    for await (const { entries } of diffPages(read, prefixRange(prefix), since, until)) {
-      isEmpty &&= entries.length === 0;
-      if (!(await print(entries.map(flags.json ? transitionJson : changeText).join('')))) break;
+    for (const { prefix: from, range, since } of parts) {
+      if (since === undefined) continue;
+      const until = end === undefined ? present : (await resolveMoment(read, from, end).catch(refuseFuture)).revision;
+      if (until !== undefined && until < since) throw new CliError('name the earlier moment first', 2);
+      const inner = parts.filter((one) => one.prefix.length > from.length && hasPrefix(one.prefix, from));
+      for await (const page of diffPages(read, range, since, until)) {
+        present = page.revision;
+        // A key with two histories is shown with the narrower one.
+        const entries = page.entries.filter(({ key }) => !inner.some((one) => hasPrefix(key, one.prefix)));
+        isEmpty &&= entries.length === 0;
+        if (!(await print(entries.map(flags.json ? transitionJson : changeText).join('')))) return 0;
+      }
     }
-    if (isEmpty && process.stderr.isTTY) printNotice('no key has changed');
-    if (isEmpty) warnOfPattern(prefix);
-    return 0;
+    const late = parts.filter(({ since }) => since === undefined).map(beginningOf);
+    if (late.length > 0) throw new CliError(`${late.join('; ')}; name that revision, or a later date`);
+    return finish(isEmpty, prefix);
   });
-}
-
-export function revert(prefix: string, moment: Moment, flags: HistoryFlags): Promise<number> {
-  // The suggested commands name revisions, which would mean something else in another cluster.
-  noteCluster(flags.at.map(formatAddress));
-  return withCluster(flags, async (core) => {
-    const read = core.read.bind(core);
-    const range = prefixRange(prefix);
-    const since = await revisionAt(read, prefix, moment);
-    const plan = { set: 0, delete: 0, skip: 0, refuse: 0 };
-    let until = flags.ifUnchanged;
-    for await (const { entries, revision } of diffPages(read, range, since, until)) {
-      until = revision;
-      for (const entry of entries) plan[`${entry.revert}` as keyof typeof plan]++;
-      await print(entries.map(flags.json ? transitionJson : planText).join(''));
-    }
-    if (plan.refuse > 0)
-      throw new CliError(
-        `nothing was reverted, because the old contents of ${pluralize(plan.refuse, 'key')} are not kept; use a longer prefix, or a backup`,
-      );
-    const hasWork = plan.set + plan.delete > 0 || flags.ifUnchanged !== undefined;
-    if (hasWork && !flags.yes) {
-      const what = `${pluralize(plan.set, 'key')} and delete ${plan.delete.toLocaleString('en')}`;
-      const approved = commandLine(prefix, flags, since, '--yes', '--if-unchanged', `${until}`);
-      if (!process.stdin.isTTY)
-        throw new CliError(`this would restore ${what}; without a terminal, run: ${approved}`, 2);
-      if (!(await isConfirmed(`Restore ${what}?`))) return unchanged('you declined');
-    }
-    try {
-      const reverted = hasWork ? Number(await core.write(revertCommand(range, since, until))) : 0;
-      await print(
-        flags.json ? jsonLine({ reverted }) : `reverted ${pluralize(reverted, 'key')} to revision ${since}\n`,
-      );
-      if (reverted > 0) printNotice(`to undo this: ${commandLine(prefix, flags, until!)}`);
-      return 0;
-    } catch (error) {
-      if (!hasCode(error, 'conflict')) throw error;
-      return unchanged(`a key has changed since the diff of revision ${until}; look at a new diff, and revert again`);
-    }
-  });
-}
-
-function commandLine(prefix: string, { all, db }: HistoryFlags, revision: number, ...options: string[]): string {
-  const operands = [...(all ? ['--all'] : [shellWord(prefix)]), revision];
-  if (db) options.push('--db', `${db}`);
-  const args = prefix.startsWith('-') ? [...options, '--', ...operands] : [...operands, ...options];
-  return `distributed history revert ${args.join(' ')}`;
-}
-
-function unchanged(reason: string): number {
-  printNotice(`nothing was reverted, because ${reason}`);
-  return 1;
 }

@@ -5,18 +5,21 @@ import type { Core } from '../../client/core/core.js';
 import { prefixRange } from '../../client/db/keys.js';
 import type { Moment } from '../../client/history/history.js';
 import {
+  hasKeys,
   type KeyRange,
-  revisionAt,
+  keyRange,
+  resolveMoment,
   type StoredChange,
   type StoredValue,
   statePages,
   versionPages,
 } from '../../client/history/pages.js';
+import { shellWord } from '../../client/tables/problems.js';
 import { quoted, textOf } from '../display/words.js';
 import { withCluster } from '../verbs/cluster.js';
 import { paint, print } from '../verbs/output.js';
 import type { HistoryFlags } from './flags.js';
-import { stampCells, transitionJson, valueText } from './format.js';
+import { refuseFuture, stampCells, transitionJson, valueText } from './format.js';
 
 export const show = (key: string, flags: HistoryFlags): Promise<number> =>
   withCluster(flags, (core) => printVersions(core, key, flags));
@@ -30,7 +33,11 @@ export async function printVersions(core: Core, key: string, { json, limit }: Hi
     oldest = versions.at(-1) ?? oldest;
     if (!(await print(versions.map(json ? transitionJson : versionLine).join('')))) break;
     if (next !== null) continue;
-    if (!oldest)
+    if (!oldest && !(await hasKeys(core.read.bind(core), keyRange(key), floor)))
+      printNotice(
+        `there has been no key ${quoted(key)} since revision ${floor}; for a prefix, run: distributed history log ${key.startsWith('-') ? '-- ' : ''}${shellWord(key)}`,
+      );
+    else if (!oldest)
       printNotice(`the key ${quoted(key)} has not changed since revision ${floor}, where its history begins`);
     else if (oldest.previous && !json && limit === undefined)
       await print(`${paint('dim', `${floor}`)}\t-\t-\tinitial\t${valueText(oldest.previous)}\n`);
@@ -40,7 +47,7 @@ export async function printVersions(core: Core, key: string, { json, limit }: Hi
 
 async function* pagesAsOf(core: Core, range: KeyRange, moment: Moment) {
   const read = core.read.bind(core);
-  yield* statePages(read, range, await revisionAt(read, range.from, moment));
+  yield* statePages(read, range, (await resolveMoment(read, range.from, moment).catch(refuseFuture)).revision);
 }
 
 function contentsOf(key: Buffer, value: StoredValue): Buffer {
@@ -51,7 +58,7 @@ function contentsOf(key: Buffer, value: StoredValue): Buffer {
 
 /** The value that a key had, and its revision; undefined if it was absent. */
 export async function entryAsOf(core: Core, key: string, moment: Moment) {
-  for await (const { entries } of pagesAsOf(core, { from: key, to: `${key}\0` }, moment))
+  for await (const { entries } of pagesAsOf(core, keyRange(key), moment))
     for (const [bytes, value, revision] of entries) return [contentsOf(bytes, value), revision] as const;
   return undefined;
 }

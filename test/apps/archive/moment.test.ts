@@ -1,5 +1,5 @@
 /** `--until` takes dates as people type them, and never guesses a zone. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { momentAt, period } from '../../../src/cli/data/moment.js';
 
 const nowMs = Date.parse('2030-01-31T15:00Z');
@@ -18,6 +18,14 @@ it.each([
   ['Thu, 31 Jan 2030 14:04:05 +0100', '2030-01-31T13:04:05Z'],
   ['Thu Jan 31 02:04:05 PM UTC 2030', '2030-01-31T14:04:05Z'],
   ['Fri, 01 Feb 2030 00:04:05 +1100', '2030-01-31T13:04:05Z'],
+  ['Thu Jan 31 14:04:05 2030 +0100', '2030-01-31T13:04:05Z'],
+  ['Fri Feb 1 00:04:05 2030 +1100', '2030-01-31T13:04:05Z'],
+  ['2030-01-31 14:04:05.678901234 +0100 CET m=+0.001', '2030-01-31T13:04:05.678Z'],
+  ['2030-01-31 14:04:05 -0300 -03', '2030-01-31T17:04:05Z'],
+  ['Thu 2030-01-31 14:04:05 UTC', '2030-01-31T14:04:05Z'],
+  ['now', '2030-01-31T15:00Z'],
+  ['1h30m', '2030-01-31T13:30Z'],
+  ['1h 30min ago', '2030-01-31T13:30Z'],
   ['10m', '2030-01-31T14:50Z'],
   ['2 days ago', '2030-01-29T15:00Z'],
 ])('parses %s', (text, date) => {
@@ -37,6 +45,13 @@ it.each([
   ['Thu Jan 31 14:04:05 2030', /such as/],
 ])('refuses %s', (text, message) => {
   expect(() => momentAt(text, nowMs)).toThrow(message);
+});
+
+it("takes systemd's name of a zone only if it is that of this machine", () => {
+  vi.stubEnv('TZ', 'Europe/Berlin');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(momentAt('Thu 2030-01-31 14:04:05 CET', nowMs)).toBe(Date.parse('2030-01-31T13:04:05Z'));
+  expect(() => momentAt('Thu 2030-01-31 14:04:05 CST', nowMs)).toThrow(/not a known time zone/);
 });
 
 it('requires a unit in a duration', () => {

@@ -1,6 +1,8 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Version } from '../../../src/client/history/history.js';
 import { defineTable, unchecked } from '../../../src/client/tables/definition.js';
-import { runProgram } from '../../support/cluster.js';
+import { all } from '../../client/history/support.js';
+import { hangMs, runProgram, until } from '../../support/cluster.js';
 import { alerts, at, button, db, eventually, field, folder, go, page, region, run, served, shows } from './browser.js';
 import { Served } from './served.js';
 
@@ -95,6 +97,81 @@ describe('History', () => {
   });
 });
 
+describe('A revert', () => {
+  it('is refused if a TTL has ended since its plan', async () => {
+    await administer('history add ttl/');
+    await page.goto(`${served.url}#history`);
+    await db.set('ttl/flag', 'on', { ttlMs: 15_000 });
+    const good = await set('ttl/other', '1');
+    await set('ttl/flag', 'off');
+    await compare('ttl/', good);
+    await button('Revert…').click();
+    await shows(region('Changes'), /Then · TTL \d+ s.*Restore 1 key and delete 0.*back to revision \d+ \(\d{4}-/s);
+    await until(
+      'the old TTL ends',
+      hangMs,
+      async () => (await db.history.diff('ttl/', good)).entries[0]!.revert !== 'set',
+    );
+    await button('Revert 1 key').click();
+    await shows(alerts(), 'a TTL has ended');
+    expect(await db.get('ttl/flag')).toBe('off');
+  });
+
+  it('keeps its outcome after Back and a reload, and is undone from there', async () => {
+    await administer('history add back/');
+    const good = await set('back/a', 'good');
+    await set('back/a', 'spoiled');
+    await compare('back/', good);
+    await button('Revert…').click();
+    await button('Revert 1 key').click();
+    await shows(region('Changes'), 'Reverted 1 key');
+    await go('Keys');
+    await page.goBack();
+    await shows(region('Changes'), /The undo goes back to revision \d+/);
+    expect(await region('Changes').innerText()).not.toContain('spoiled');
+    await page.reload();
+    for (const name of ['Undo…', 'Revert…', 'Revert 1 key']) await button(name).click();
+    await eventually(() => db.get('back/a')).toBe('spoiled');
+  });
+
+  it('shows the part of a long value that differs, and records before index entries', async () => {
+    await administer('history add order/');
+    const schema = unchecked<{ id: string; name: string }>();
+    const table = db.table(defineTable('order/t', { schema, unique: { byName: ['name'] } }));
+    await table.sync();
+    const good = await set('order/long', `${'x'.repeat(9_000)}before`);
+    await set('order/long', `${'x'.repeat(9_000)}behind`);
+    await table.insert({ id: '1', name: 'Ada' });
+    await compare('order/', good);
+    await shows(region('Changes'), /xbefore.*xbehind.*order\/t#r\/1.*order\/t#i\//s);
+    await compare('order/t#r/', good);
+    await shows(alerts(), /"order\/t#r\/1" belongs to a table/);
+    expect(await button('Revert…').count()).toBe(0);
+  });
+});
+
+it('the log is paged, leads to the versions of a deleted key, and shows dates that select their version', async () => {
+  await administer('history add log/');
+  await set('log/gone', 'first');
+  const [{ date }] = (await all(db.history.versions('log/gone'))) as [Version<string>];
+  await until('the clock moves', hangMs, () => Date.now() > +date + 1);
+  await db.delete('log/gone');
+  await Promise.all(Array.from({ length: 60 }, (_, n) => db.set(`log/${n}`, markup)));
+  await page.goto(`${served.url}#history?prefix=log/`);
+  await button('Show log').click();
+  await eventually(() => page.locator('.log li').count()).toBe(50);
+  const shownDate = await page.locator('.log time').first().innerText();
+  await region('Changes').getByRole('button', { name: 'Next' }).click();
+  await eventually(() => page.locator('.log li').count()).toBe(12);
+  expect(await page.locator('main img').count()).toBe(0);
+  await compare('log/gone', shownDate);
+  await shows(region('Changes'), /restores it.*first/s);
+  await button('Show log').click();
+  await page.locator('.log a').first().click();
+  await openVersions();
+  await shows(versions(), /delete.*first/s);
+});
+
 describe('Versions', () => {
   it('of a key are paged, end with its first value, and follow its changes', async () => {
     await set('v/k', 'original');
@@ -139,17 +216,16 @@ it('a restricted user sees only its histories, is named as author, and reverts o
     'read/',
   ]);
   await expect(clerk.post('versions', { key: 'secret/a' })).rejects.toMatchObject({ code: 'denied' });
-  for (const [prefix, outcome] of [
-    ['read/', 'Access denied'],
-    ['own/', 'Reverted 1 key'],
-  ] as const) {
-    await compare(prefix, before, clerk.url);
-    await button('Revert…').click();
-    await button('Revert 1 key').click();
-    await shows(region('Changes'), outcome);
-  }
-  expect(await db.get('read/a')).toBe('changed');
-  await go('own/a');
+  await compare('read/', before, clerk.url);
+  await shows(alerts(), /No revert is possible: "read\/a" needs a permission/);
+  await compare('own/', before, clerk.url);
+  await button('Revert…').click();
+  await button('Revert 1 key').click();
+  await shows(region('Changes'), 'Reverted 1 key');
+  await field('Prefix').fill('');
+  await button('Show log').click();
+  await eventually(() => page.locator('.log a').allInnerTexts()).toEqual(['own/a', 'read/a', 'own/a']);
+  await page.locator('.log a').first().click();
   await openVersions();
   await shows(versions().first(), /delete.*by user clerk/);
 });

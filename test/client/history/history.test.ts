@@ -56,6 +56,16 @@ describe('reading', () => {
       await expect(db.json.history.get('p/other', revision)).rejects.toMatchObject(rejection('bad-value', /p\/other/));
     }));
 
+  it('lists the versions of a key although one of them is no JSON', () =>
+    withHistory(async (db) => {
+      for (const value of ['1', '{broken', '2']) await db.set('p/a', value);
+      expect(await all(db.json.history.versions('p/a'))).toMatchObject([
+        { value: 2, previous: undefined, previousType: 'invalid' },
+        { value: undefined, valueType: 'invalid', previous: 1 },
+        { value: 1 },
+      ]);
+    }));
+
   it('pages through many keys and many versions, and a diff stays at its first revision', () =>
     withHistory(async (db, cluster) => {
       const first = await write(db, manyOf('1'));
@@ -66,7 +76,7 @@ describe('reading', () => {
       );
       const reader = tapped(cluster);
       const diff = reader.db.history.diff('p/', first);
-      await cluster.until(() => reader.sent('DIFF') > 1);
+      await cluster.until(() => reader.sent('PLAN') > 1);
       await db.set(manyKeys.at(-1)!, 'later');
       expect(await diff).toMatchObject({
         since: first,

@@ -1,6 +1,6 @@
-import type { Db } from '../../../src/client/client.js';
+import type { Db, DbOptions } from '../../../src/client/db/db.js';
 import type { SimCluster, SimulateOptions } from '../../../src/testing/sim/sim.js';
-import { inCluster } from '../coordination/support.js';
+import { inCluster, tapped } from '../coordination/support.js';
 
 /** Runs a program against a simulated cluster that keeps the history of `p/`. */
 export const withHistory = (program: (db: Db, cluster: SimCluster) => Promise<void>, options?: SimulateOptions) =>
@@ -12,6 +12,12 @@ export const withHistory = (program: (db: Db, cluster: SimCluster) => Promise<vo
     },
     { nodes: 1, ...options },
   );
+
+/** Sends commands as the CLI and the web page do. */
+export function readerOf(cluster: SimCluster, options?: DbOptions) {
+  const { engine } = tapped(cluster, options);
+  return { read: engine.read.bind(engine), send: engine.write.bind(engine) };
+}
 
 export async function all<T>(iterable: AsyncIterable<T>): Promise<T[]> {
   const items: T[] = [];

@@ -68,6 +68,7 @@ type Query =
   | 'records'
   | 'histories'
   | 'versions'
+  | 'log'
   | 'locks'
   | 'queues'
   | 'streams'

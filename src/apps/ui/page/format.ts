@@ -7,9 +7,13 @@ export const counted = (n: number, one: string, many = `${one}s`): string => `${
 export const rounded = (n: number): string => (n >= 100 ? count(n) : String(Number(n.toPrecision(n < 1 ? 2 : 3))));
 export const elapsed = (ms: number): string => (ms < 1000 ? `${rounded(ms)} ms` : `${rounded(ms / 1000)} s`);
 export const clock = (time: number): string => new Date(time).toLocaleTimeString('en-GB');
-/** The Swedish format is that of ISO 8601. With its zone, a date can be typed back in. */
+const dateFields = { year: 'numeric', month: '2-digit', day: '2-digit', hour: '2-digit', minute: '2-digit' } as const;
+/** The Swedish format is that of ISO 8601. With its zone and milliseconds, a date can be typed back in. */
 export const dateTime = (time: number): string =>
-  new Date(time).toLocaleString('sv', { timeZoneName: 'shortOffset' }).replace('−', '-');
+  new Date(time)
+    .toLocaleString('sv', { ...dateFields, second: '2-digit', fractionalSecondDigits: 3, timeZoneName: 'shortOffset' })
+    .replace('−', '-')
+    .replace(',', '.');
 
 export function size(bytes: number): string {
   const power = bytes < 1024 ? 0 : Math.min(4, Math.floor(Math.log2(bytes) / 10));

@@ -1,24 +1,55 @@
-/** The History view: the declared prefixes, the diff of a prefix since a moment, and its revert. */
+/** The History view: the declared prefixes, and the log and the diff of a prefix since a moment. */
 import { useState } from 'preact/hooks';
-import type { Bytes, DeclaredHistory, Diff } from '../api.js';
-import { hashOf, useLeaveQuestion, useScoped, type ViewProps } from './address.js';
+import type { Consent } from '../../../shared/protocol/revert.js';
+import type { DeclaredHistory, Diff, HistoryQuery } from '../api.js';
+import { hashOf, useScoped, type ViewProps } from './address.js';
 import { database, request, useAction, useQuery } from './connection.js';
-import { pendingQuestion } from './editor.js';
-import { count, counted, dateTime, duration, fromInput, size, toInput } from './format.js';
+import { dateTime, duration, fromInput, size, toInput } from './format.js';
+import { Log } from './history-log.js';
 import { Card, Empty, Figure, Loading, Notice, PrefixInput, Text, verbatim } from './parts.js';
-import { Kept, Stamped } from './versions.js';
+import { Changes, type Outcome, Reverted, useOutcome } from './revert.js';
+
+const textField = (label: string, value: string, placeholder: string, onInput: (text: string) => void) => (
+  <label class="prefix">
+    <span>{label}</span>
+    <input {...verbatim} {...{ value, placeholder }} onInput={(event) => onInput(event.currentTarget.value)} />
+  </label>
+);
 
 export function HistoryView({ isShown, place, go }: ViewProps) {
   const query = useQuery('histories', {}, { isActive: isShown, intervalMs: 5_000 });
   const [since, setSince] = useState('');
-  const prefix = fromInput(place.typed);
+  const [author, setAuthor] = useState('');
+  const [isOneKey, setOneKey] = useState(false);
+  const asked = { prefix: fromInput(place.typed), isOneKey, since };
   // A diff is never refreshed, and goes when its fields change, so that Revert does what the user has read.
-  const [diff, setDiff] = useScoped<Diff>(JSON.stringify([prefix, since]));
+  const [result, setResult] = useState<{ readonly asked: HistoryQuery; readonly diff: Diff }>();
+  const diff = JSON.stringify(result?.asked) === JSON.stringify(asked) ? result?.diff : undefined;
+  const [logId, setLogId] = useScoped<number>(JSON.stringify([asked, author]));
+  const [outcome, setOutcome] = useOutcome();
   const { run, failure, isBusy } = useAction();
-  const compare = (event: Event): void => {
+  const compare = (next: HistoryQuery, consent: Consent = {}): void => {
+    setResult(undefined);
+    setLogId(undefined);
+    void run(async () => setResult({ asked: next, diff: await request('diff', { ...next, ...consent }) }));
+  };
+  const showLog = (): void => {
+    setResult(undefined);
+    void run(async () => setLogId((logId ?? 0) + 1));
+  };
+  const onSubmit = (event: Event): void => {
     event.preventDefault();
-    setDiff(undefined);
-    void run(async () => setDiff(await request('diff', { prefix, since })));
+    compare(asked);
+  };
+  const onReverted = (next: Outcome): void => {
+    setResult(undefined);
+    setOutcome(next);
+  };
+  const undo = ({ prefix, isOneKey = false, until, consent }: Outcome): void => {
+    go({ typed: toInput(prefix) }, 'replaceState');
+    setOneKey(isOneKey);
+    setSince(`${until}`);
+    compare({ prefix, isOneKey, since: `${until}` }, consent!);
   };
   if (!isShown) return null;
   return (
@@ -36,24 +67,24 @@ export function HistoryView({ isShown, place, go }: ViewProps) {
         <ul>{query.reply?.histories.map(declared)}</ul>
       </Card>
       <Card title="Changes">
-        <form onSubmit={compare}>
+        <form onSubmit={onSubmit}>
           <PrefixInput value={place.typed} onInput={(typed) => go({ typed }, 'replaceState')} />
-          <label class="prefix">
-            <span>Since</span>
-            <input
-              {...verbatim}
-              required
-              value={since}
-              placeholder="2h ago, a date or a revision"
-              onInput={(event) => setSince(event.currentTarget.value)}
-            />
+          {textField('Since', since, '2h ago, a date or a revision', setSince)}
+          {textField('Author', author, 'filters the log', setAuthor)}
+          <label>
+            <input type="checkbox" checked={isOneKey} onChange={() => setOneKey(!isOneKey)} /> Only this key
           </label>
-          <button type="submit" class="primary" aria-disabled={isBusy}>
+          <button type="button" onClick={showLog}>
+            Show log
+          </button>
+          <button type="submit" class="primary" disabled={since === ''} aria-disabled={isBusy}>
             {isBusy ? 'Comparing…' : 'Compare'}
           </button>
         </form>
+        {outcome && <Reverted outcome={outcome} onUndo={() => undo(outcome)} />}
         <Notice>{failure?.message}</Notice>
-        {diff && <Changes prefix={prefix} diff={diff} />}
+        {logId !== undefined && <Log key={logId} {...asked} author={author || undefined} />}
+        {diff && <Changes {...{ asked, diff, onReverted }} onConsent={(consent) => compare(asked, consent)} />}
       </Card>
     </div>
   );
@@ -83,82 +114,3 @@ const declared = ({ database: db, prefix, kind, except, keepMs, maxBytes, bytes,
     </dl>
   </li>
 );
-
-const plans = { set: 'restores it', delete: 'deletes it', skip: 'leaves it', refuse: 'cannot restore it' };
-
-function Changes({ prefix, diff }: { readonly prefix: Bytes; readonly diff: Diff }) {
-  const { since, revision, entries, total } = diff;
-  return (
-    <div>
-      <p role="status">
-        {counted(total, 'key')} changed from revision {since} to {revision}.
-        {entries.length < total &&
-          ` The first ${count(entries.length)} are shown; distributed history diff prints all.`}
-      </p>
-      <ol>
-        {entries.map((entry) => (
-          <li key={entry.key}>
-            <p>
-              <a href={hashOf('Keys', { typed: toInput(prefix), key: entry.key })}>
-                <Text bytes={entry.key} />
-              </a>
-              <Stamped {...entry} />
-              <span class={entry.revert === 'refuse' ? 'badge down' : 'badge'}>revert {plans[entry.revert]}</span>
-            </p>
-            <figure class="value then">
-              <figcaption>Then</figcaption>
-              <Kept value={entry.previous} />
-            </figure>
-            <figure class="value now">
-              <figcaption>Now</figcaption>
-              <Kept value={entry.value} />
-            </figure>
-          </li>
-        ))}
-      </ol>
-      {diff.plan.refuse > 0 ? (
-        <Notice>
-          {`No revert is possible: the old contents of ${counted(diff.plan.refuse, 'key')} are not kept. Use a longer prefix, or a backup.`}
-        </Notice>
-      ) : (
-        diff.plan.set + diff.plan.delete > 0 && <Revert prefix={prefix} diff={diff} />
-      )}
-    </div>
-  );
-}
-
-function Revert({ prefix, diff: { since, revision, plan } }: { readonly prefix: Bytes; readonly diff: Diff }) {
-  const [isAsking, setAsking] = useState(false);
-  const [changed, setChanged] = useState<number>();
-  const { run, failure, isBusy } = useAction();
-  useLeaveQuestion('History', () => (isBusy ? pendingQuestion : undefined));
-  const revert = async () => setChanged((await request('revert', { prefix, since, revision })).changed);
-  return (
-    <footer class="buttons">
-      <Notice>{failure?.message}</Notice>
-      {changed !== undefined ? (
-        <p role="status">
-          Reverted {counted(changed, 'key')}. To undo that, compare since revision {revision}, and revert again.
-        </p>
-      ) : isAsking && !failure ? (
-        <>
-          <p role="status">
-            Restore {counted(plan.set, 'key')} and delete {count(plan.delete)} in database {database}, as one change?
-          </p>
-          <button type="button" class="danger primary" disabled={isBusy} onClick={() => run(revert)}>
-            Revert {counted(plan.set + plan.delete, 'key')}
-          </button>
-          <button type="button" disabled={isBusy} onClick={() => setAsking(false)}>
-            Cancel
-          </button>
-        </>
-      ) : (
-        !failure && (
-          <button type="button" class="danger" onClick={() => setAsking(true)}>
-            Revert…
-          </button>
-        )
-      )}
-    </footer>
-  );
-}

@@ -3,14 +3,20 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Bytes, KeptValue, Stamp } from '../api.js';
 import { hashOf } from './address.js';
 import { useQuery } from './connection.js';
-import { dateTime } from './format.js';
+import { count, dateTime } from './format.js';
 import { Block, Disclosure, Loading, Notice, Pager, Text } from './parts.js';
 
 export function Kept({ value }: { readonly value: KeptValue }) {
   if (value === null) return <i class="muted">absent</i>;
   if ('type' in value && value.type === 'erased') return <i class="muted">erased</i>;
   if ('type' in value) return <i class="muted">a {value.type} whose contents are not kept</i>;
-  return <Block bytes={value.isCut ? `${value.text}…` : value.text} />;
+  const { text, offset, isCut } = value;
+  return (
+    <>
+      {offset > 0 && <i class="muted small">after {count(offset)} equal characters</i>}
+      <Block bytes={`${offset > 0 ? '…' : ''}${text}${isCut ? '…' : ''}`} />
+    </>
+  );
 }
 
 export function Stamped({ revision, date, author }: Stamp) {
