@@ -96,7 +96,14 @@ describe('a declaration', () => {
   it('is trimmed up to a moment, and not by one that is too old or has not come', async () => {
     const { good, a } = await withMistake('t/');
     await output('history trim t/ --before 30d');
-    expect(await run(`history trim t/ --before ${a}`)).toMatchObject({ code: 2, stderr: has('pass --yes') });
+    expect(await run(`history trim t/ --before ${a}`)).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(`up to revision ${a} \\(\\d{4}-.*Z\\); .*pass --yes`),
+    });
+    expect(await run('history trim t/ --before 9999-01-01T00:00Z --yes')).toMatchObject({
+      code: 2,
+      stderr: has('future'),
+    });
     expect(await run('history trim t/ --before 1900000000 --yes')).toMatchObject({ code: 3 });
     expect(await output(`get t/a --as-of ${good}`)).toBe('good');
     expect(await objects(`history trim t/ --before ${a} --yes`)).toMatchObject([{ floor: a }]);
