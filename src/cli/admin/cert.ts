@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { CliError } from '../../apps/terminal/report.js';
+import { shellWord } from '../../client/tables/problems.js';
 import { readCertAndKey } from '../../shared/env/tls/credentials.js';
 import { clientUri, nodeUri } from '../../shared/protocol/certificate-names.js';
 import { option } from '../flag.js';
@@ -86,7 +87,7 @@ async function makeCertificate(directory: string, days: number, request: CertReq
 function loadCa(directory: string): CertificateAndKey {
   const [cert, key] = [join(directory, 'ca.pem'), join(directory, 'ca.key')];
   if (!existsSync(cert) || !existsSync(key))
-    throw new CliError(`${directory} has no CA yet; make one with: distributed cert ca --dir ${directory}`);
+    throw new CliError(`${directory} has no CA yet; make one with: distributed cert ca --dir ${shellWord(directory)}`);
   const caFiles = withFiles(() => readCertAndKey({ cert, key }));
   const privateKey = createPrivateKey(caFiles.key);
   if (privateKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1')

@@ -1,6 +1,7 @@
 /** The commands `distributed user …` and their flags. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { CliError, table } from '../../apps/terminal/report.js';
+import { shellWord } from '../../client/tables/problems.js';
 import { TELL_UNCONFIRMED } from '../../shared/protocol/resp-client.js';
 import { type AtFlags, addAt } from '../at.js';
 import { askSecrets, readPasswords } from '../password-input.js';
@@ -49,7 +50,7 @@ const printLine = (text: string): void => void process.stdout.write(`${text}\n`)
 
 const expectUser = async (send: Send, command: Command, name: string): Promise<void> => {
   if ((await send(command, 'GETUSER', name)) === null)
-    throw new CliError(`there is no user ${name}; add it with: distributed user add ${name}`);
+    throw new CliError(`there is no user ${name}; add it with: distributed user add ${shellWord(name)}`);
 };
 
 /** Returns the text after `OK` in an ACL reply, which names any members that still apply the old permissions. */
