@@ -71,6 +71,7 @@ it('reverts one key, and says that an old value is erased', () =>
     const good = await write(db, { 'p/db': '1', 'p/db_password': '1' });
     await db.history.trimKey('p/db_password', await write(db, { 'p/db': '2', 'p/db_password': '2' }));
     expect((await db.history.diff('p/', good)).entries[1]).toMatchObject({ revert: 'refuse', reason: 'erased' });
+    await expect(db.history.revert('p/', good)).rejects.toMatchObject({ code: 'compacted' });
     expect(await db.history.revertKey('p/db', good)).toBe(1);
     expect([await db.get('p/db'), await db.get('p/db_password')]).toEqual(['1', '2']);
   }));
