@@ -2,9 +2,11 @@
  * Takes erased values out of the change ring, from which watchers could otherwise read them. Like the ring, this is not
  * replicated. The leader's rounds erase them in the records of history (src/execution/executor/history/eraser.ts).
  */
-import { Declaration, DECLARATION_BYTES, ERASURE_ID, isDeclared } from './history';
+import { Declaration, declaration, DECLARATION_BYTES, ERASURE_ID, history } from './history';
+import { nextDeclaration, widestDeclaration } from './history';
 import { RecordHeader } from './record';
 import { CHANGE_SET, changeAfter, eraseValue, nextChange, ring } from './ring';
+import { valueEquals } from './value';
 import { findCurrent } from './version';
 
 /** `declarations` is the system record `history`, or 0. */
@@ -19,11 +21,19 @@ export function eraseFromRing(declarations: RecordHeader): void {
 function erase(row: Declaration, isOneKey: bool): void {
   for (let change = changeAfter(ring.floor); change && <f64>change.revision < row.minFloor;) {
     const length = change.keyLength;
-    const isNamed = row.covers(change.key, length) && (!isOneKey || length == row.length);
-    if (change.type == CHANGE_SET && isNamed && isDeclared(change.key, length)) {
+    if (change.type == CHANGE_SET && (!isOneKey || length == row.length) && names(row, change.key, length)) {
       const present = findCurrent(change.key, length, 0);
-      if (!present || present.revision != change.revision) eraseValue(change);
+      const isPresent = !!present && present.valueLength == change.valueLength;
+      if (!isPresent || !valueEquals(present, change.key + length, change.valueLength)) eraseValue(change);
     }
     change = nextChange(change);
   }
+}
+
+/** An erasure of all keys spares those that their history leaves out. */
+function names(row: Declaration, key: u32, length: u32): bool {
+  if (!row.covers(key, length)) return false;
+  if (!row.isOfAllKeys) return true;
+  const first = nextDeclaration(key, length, 0);
+  return first != history.count && declaration(widestDeclaration(key, length, first)).isOfAllKeys;
 }

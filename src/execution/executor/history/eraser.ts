@@ -14,7 +14,7 @@ import {
   type Erasure,
   escaped,
   formatVersion,
-  isUnder,
+  isSameErasure,
   parseVersion,
   spaceOf,
   versionKey,
@@ -48,9 +48,8 @@ export class Eraser {
   /** Adds the next effects to those that trim. Returns whether the cursor has moved. */
   proceed(declared: readonly Declaration[], deletions: Deletions): boolean {
     const { store, env, guard } = this.#replica;
-    const { prefix } = this.erasure;
-    const overlapping = declared.filter((one) => isUnder(one.prefix, prefix) || isUnder(prefix, one.prefix));
-    for (const declaration of overlapping.sort((a, b) => a.id - b.id)) {
+    const concerned = declared.filter(({ erasures }) => erasures?.some((one) => isSameErasure(one, this.erasure)));
+    for (const declaration of concerned.sort((a, b) => a.id - b.id)) {
       const [from, to] = versionsOf(declaration, this.erasure);
       const start = from > this.#cursor ? from : this.#cursor;
       const records = start < to ? store.keys(start, to, recordsPerRound, 0) : [];

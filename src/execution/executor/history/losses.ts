@@ -8,9 +8,9 @@ import type { HistoryReader } from '../../commands/history/reader.js';
 const logIntervalMs = 60_000;
 
 const reasons = {
-  size: 'it has reached its size; raise that with: distributed history add --size SIZE',
-  memory: 'memory is short, and it is a window; to keep its changes, run: distributed history add --keep TIME',
-  unrecorded: 'memory was too full to record its changes; raise the memory limit, or delete fewer keys at a time',
+  size: (add: string) => `it has reached its size; raise that with: ${add} --size SIZE`,
+  memory: (add: string) => `memory is short, and it is a window; to keep its changes, run: ${add} --keep TIME`,
+  unrecorded: () => 'memory was too full to record its changes; raise the memory limit, or delete fewer keys at a time',
 };
 
 interface Seen {
@@ -57,7 +57,8 @@ export class Losses {
     seen.loggedAt = replica.now();
     const name = clientKey(prefix) === '' ? 'all keys' : JSON.stringify(clientKey(prefix));
     const place = databaseOf(prefix) === 0 ? '' : ` in database ${databaseOf(prefix)}`;
-    const text = `the history of ${name}${place} now begins at revision ${floor}, because ${reasons[reason]}`;
+    const add = `distributed history add ${clientKey(prefix) === '' ? '--all' : name}${place && ` --db ${databaseOf(prefix)}`}`;
+    const text = `the history of ${name}${place} now begins at revision ${floor}, because ${reasons[reason](add)}`;
     if (isKept) replica.options.log('warn', text, { event: 'history.lost' });
     else replica.options.log('info', text, { event: 'history.shrunk' });
   }

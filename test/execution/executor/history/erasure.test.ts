@@ -1,8 +1,12 @@
 /** A trim of one key or of a prefix erases old values in every history, and nothing else. */
 import { expect, it } from 'vitest';
+import type { ReplicaApi } from '../../../../src/core/replica/api.js';
 import { declarationsIn, historyEnd, historyMark } from '../../../../src/core/store/history.js';
+import { Deletions } from '../../../../src/execution/executor/history/deletions.js';
+import { Eraser } from '../../../../src/execution/executor/history/eraser.js';
 import type { SimCluster } from '../../../../src/testing/sim/cluster.js';
 import type { Command } from '../../../node/server/clients/raw-client.js';
+import { fake } from '../../../support/fake.js';
 import { connect, storeOf } from './support.js';
 import { both, done, times } from './two-histories.js';
 
@@ -111,6 +115,56 @@ it('finishes an erasure of many values under a new leader, and refuses a prefix 
   for (const { bytes } of await list()) expect(bytes).toBeLessThan(2_500 * 260);
   expect(await history('', { action: 'remove' })).toEqual(done);
   expect((await history('x', { action: 'trim', before })).error).toMatch(/no history is declared for "x"/);
+});
+
+it('erases a later secret too, if its trim comes while an earlier one is in progress', async () => {
+  const { cluster, history, ask, pipeline, revision } = await both();
+  await pipeline(...times(2_500, (n) => `SET h/s/${n % 50} ${n}`));
+  const before = await revision();
+  await ask(['SET', 'h/s/0', secret], 'DEL h/s/0');
+  const later = await revision();
+  for (const upTo of [before, later]) expect(await history('h/s/', { action: 'trim', before: upTo })).toEqual(done);
+  expect(await copiesOfSecret(cluster)).toBe(0);
+});
+
+it('passes no value whose round was dropped', async () => {
+  const { cluster, ask, revision } = await both();
+  await ask(['SET', 'h/pw', secret], 'DEL h/pw');
+  const erasure = { prefix: 'h/pw', isOneKey: true, before: await revision() };
+  const store = storeOf(cluster.node(1));
+  const declared = declarationsIn(store).list.map((one) => ({ ...one, erasures: [erasure] }));
+  const eraser = new Eraser(fake<ReplicaApi>({ store }), erasure);
+  const rounds = times(3, () => new Deletions(1e6));
+  for (const deletions of rounds) eraser.proceed(declared, deletions);
+  expect(rounds.map(({ effects }) => effects)).toEqual(times(3, () => [rounds[0]!.effects[0]]));
+});
+
+it('erases the copies in a window of all keys when the history of a prefix is removed', async () => {
+  const { cluster, history, ask } = await both();
+  await ask(['SET', 'h/pw', secret], 'DEL h/pw');
+  expect(await history('h/', { action: 'remove' })).toEqual(done);
+  expect(await copiesOfSecret(cluster)).toBe(0);
+});
+
+it('erases the values of a key that has become an exception, but a trim of all keys spares such keys', async () => {
+  const { cluster, history, ask, revision, versions } = await both();
+  const start = await revision();
+  await ask(['SET', 'secrets/pw', secret], 'SET secrets/pw new', 'EXPIRE secrets/pw 1000', 'SET h/a 1', 'SET h/a 2');
+  const except = ['secrets/', 'h/'].map((prefix) => ({ prefix: btoa(prefix) }));
+  expect(await history('', { action: 'add', except })).toEqual(done);
+  const before = await revision();
+  const poll = (after: number, prefix: string) => cluster.ask(cluster.node(1), `CHANGES AFTER ${after} ${prefix}`);
+  expect(await history('secrets/pw', { action: 'trim', isOneKey: true, before })).toEqual(done);
+  const refusal = (await poll(start, 'secrets/'))!;
+  expect([refusal, await copiesOfSecret(cluster)]).toEqual([expect.stringMatching(/^ERR compacted/), 0]);
+  // The present value stays, although a renewal has replaced its record.
+  expect(await poll(Number(/\d+/.exec(refusal)![0]), 'secrets/')).toContain('"new"');
+  expect(await history('', { action: 'trim', before })).toEqual(done);
+  await cluster.sleep(1_500);
+  expect([(await versions('h/a'))[0]!.previous, await poll(start, 'h/')]).toEqual([
+    '1',
+    expect.stringContaining('"1"'),
+  ]);
 });
 
 it("counts a period from the cluster's clock", async () => {

@@ -1,9 +1,16 @@
 /** Audit trails, etcd's programs and other data in one cluster, with default settings. */
 import { describe, expect, it } from 'vitest';
+import { spaceOf } from '../../../../src/core/store/history.js';
 import { MIB } from '../../../../src/shared/base/sizes.js';
 import type { Command } from '../../../node/server/clients/raw-client.js';
-import { connect } from './support.js';
+import { change } from '../../../support/sim-clusters.js';
+import { connect, storeOf } from './support.js';
 import { day, done, historyScene, setAll, times } from './two-histories.js';
+
+async function fill(ask: (command: Command) => Promise<unknown>, prefix: string): Promise<void> {
+  for (const size of [50_000, 1_000, 100])
+    for (let n = 0; (await ask(['SET', `${prefix}${size}/${n}`, 'x'.repeat(size)])) === 'OK'; n++);
+}
 
 it('takes every write although four histories of the default size could fill the store', async () => {
   const { history, pipeline, list, expectAgreement } = await historyScene({}, 4 * MIB);
@@ -27,8 +34,7 @@ describe('a long value', () => {
   ])('is renewed by %s in a pipeline, with less free memory than one copy needs', async (_, renewal) => {
     const { ask, pipeline, versions, expectAgreement } = await historyScene({ keepMs: day }, 2 * MIB);
     await ask(['SET', 'h/k', value], ['SET', 'space', 'x'.repeat(60_000)]);
-    for (const size of [50_000, 1_000])
-      for (let n = 0; (await ask(['SET', `${size}/${n}`, 'x'.repeat(size)])) === 'OK'; n++);
+    await fill(ask, 'data/');
     await ask('DEL space');
     expect(await pipeline(...times(100, renewal))).toEqual(times(100, () => 1));
     expect(await versions('h/k')).toHaveLength(101);
@@ -65,8 +71,7 @@ it('gives each kept history its share of the reserve in a full store', async () 
   await ask(...times(20, (n) => `SET h/${n} 1`));
   for (let at = 0; at < 3_000; at += 1_000) await ask(setAll('jobs/', at));
   expect(await history('jobs/', { action: 'add', keepMs: day, maxBytes: 2 * MIB })).toEqual(done);
-  for (const size of [50_000, 100])
-    for (let n = 0; (await ask(['SET', `${size}/${n}`, 'x'.repeat(size)])) === 'OK'; n++);
+  await fill(ask, 'data/');
   const keys = [...times(3_000, (n) => `jobs/${n}`), ...times(20, (n) => `h/${n}`)];
   expect(await ask(['DEL', ...keys])).toBe(3_020);
   await cluster.sleep(1_500);
@@ -89,6 +94,67 @@ it.each([
   expect(await write('b')).toMatch(/^ERR out-of-memory/);
   expect(await versions('h/0')).toHaveLength(1);
   await expectAgreement();
+});
+
+it('leaves the reserve to locks, leases and consumers while the keys of a kept history are deleted', async () => {
+  const { history, ask, call, expectAgreement } = await historyScene({ keepMs: day, maxBytes: 2 * MIB }, 4 * MIB);
+  expect(await history('', { action: 'add', except: [{ prefix: btoa('bull:') }] })).toEqual(done);
+  for (const at of [0, 1_000]) await ask(setAll('h/', at));
+  await ask(['RPUSH', 'bull:wait', ...times(100, () => 'j')]);
+  await fill(ask, 'bull:');
+  const worker =
+    "return redis.call('set', 'bull:active' .. redis.call('llen', 'bull:wait'), redis.call('lpop', 'bull:wait'))";
+  for (let at = 0; at < 2_000; at += 50) {
+    await ask(['DEL', ...times(50, (n) => `h/${at + n}`)]);
+    expect(await ask(['EVAL', worker, '0'])).toBe('OK');
+    await call('LeaseGrant', { ID: 1 + at, TTL: 600 });
+  }
+  await expectAgreement();
+});
+
+it('gives up the copy of a window before that of a kept history of all keys', async () => {
+  const { history, ask, versions, losses, expectAgreement } = await historyScene({}, 4 * MIB);
+  expect(await history('', { action: 'add', keepMs: day, except: [{ prefix: btoa('bull:') }] })).toEqual(done);
+  await ask('SET config/a 1', 'SET config/a 2', ['SET', 'h/big', 'v'.repeat(500_000)]);
+  await fill(ask, 'bull:');
+  expect(await ask('DEL h/big')).toBe(1);
+  expect([(await versions('config/a')).length, (await losses())['0:']]).toEqual([2, 0]);
+  await expectAgreement();
+});
+
+it('lets overwrites wait for a window, however much larger their second copies are than they', async () => {
+  const { history, ask, pipeline, expectAgreement } = await historyScene({}, 8 * MIB);
+  expect(await history('', { action: 'add', maxBytes: 8 * MIB })).toEqual(done);
+  for (let n = 0; n < 100; n++) await ask(['SET', `h/${n}`, 'v'.repeat(20_000)]);
+  for (let n = 0; n < 300; n++) await ask(['SET', 'other', `${n}`.padEnd(20_000)]);
+  expect(new Set(await pipeline(...times(100, (n) => `SET h/${n} 1`)))).toEqual(new Set(['OK']));
+  await expectAgreement();
+});
+
+it('lets a write in a full store wait until a removed history is erased', async () => {
+  const { history, ask } = await historyScene({ keepMs: day, maxBytes: 4 * MIB }, 4 * MIB);
+  expect(await history('other/', { action: 'add' })).toEqual(done);
+  for (let at = 0; at < 10_000; at += 1_000) await ask(setAll('h/', at));
+  await fill(ask, 'data/');
+  expect(await history('h/', { action: 'remove' })).toEqual(done);
+  expect(await ask(['SET', 'large', 'x'.repeat(1_000_000), 'GET'])).toBe(null);
+  expect(await ask(['HSET', 'hash', 'f', 'x'.repeat(900_000)])).toBe(1);
+});
+
+it('frees the counters of keys that become an exception, but lets no cache hide their kept changes', async () => {
+  const { cluster, history, ask } = await historyScene();
+  expect(await history('', { action: 'add', keepMs: 0 })).toEqual(done);
+  await ask('SET orders/1 a', 'SET orders/1 b');
+  const addCache = (prefix: string) => change(cluster, { request: 'cache', prefix: btoa(prefix), evicts: true });
+  expect([await addCache('pages/'), (await addCache('orders/')).error]).toEqual([
+    done,
+    expect.stringMatching(/--except "orders\/"/),
+  ]);
+  const counters = () => storeOf(cluster.node(1)).keys(spaceOf(2, 's'), spaceOf(2, 't'), 10, 0);
+  expect(counters()).toHaveLength(1);
+  expect(await history('', { action: 'add', except: [{ prefix: btoa('orders/') }] })).toEqual(done);
+  await cluster.until(() => counters().length === 0);
+  expect(await addCache('orders/')).toEqual(done);
 });
 
 it('logs and counts that one deletion has pushed a kept history past its size', async () => {
@@ -183,6 +249,9 @@ it('gives each new kept history half of what is left of half the memory', async 
   expect((await list()).map(({ maxBytes }) => maxBytes / MIB)).toEqual([4, 2, 1]);
   await history('k/', { action: 'add', keepMs: day, maxBytes: MIB });
   expect((await history('l/', { action: 'add', keepMs: day })).error).toMatch(/pass --size/);
+  // A window keeps the size that it has.
+  for (const limits of [{}, { keepMs: 0 }]) expect(await history('', { action: 'add', ...limits })).toEqual(done);
+  expect((await list())[0]).toMatchObject({ kind: 'kept', maxBytes: 4 * MIB });
 });
 
 describe.each([1_200_000, 2 * MIB])('a string of %i bytes that is older than its history', (length) => {
