@@ -1,7 +1,7 @@
 /** The version of the program, called its release to tell it from the data version. */
 
 /** Must match package.json, which a bundled node cannot read. */
-export const RELEASE = '0.14.0';
+export const RELEASE = '0.15.0';
 
 /** The oldest release that may run in one cluster with this program. */
 const OLDEST_PEER_RELEASE = '0.13';
