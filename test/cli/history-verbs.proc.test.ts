@@ -305,6 +305,26 @@ it('log and diff read all histories, and show suggests the log for a prefix', as
   expect(await run('history show one/ --db 4')).toMatchObject({ code: 1, stderr: has('history log --db 4 one/') });
 });
 
+it('a history of all keys has exceptions and a kind, and a secret is erased although the clock of the CLI is behind', async () => {
+  await output('history add --all --db 5');
+  onTestFinished(async () => void (await output('history remove --all --db 5 --yes')));
+  for (const key of ['pw', 'pw_hint', 'secrets/pw'])
+    for (const value of ['hunter2', 'new']) await output(`set ${key} ${value} --db 5`);
+  expect(await output('history add --all --db 5 --keep forever --except secrets/')).toMatch(
+    /except "secrets\/".* are kept, for ever/,
+  );
+  const behind = `--import=${new URL(`../support/shifted-clock.mjs?ms=${Date.now() - 3_600_000}`, import.meta.url)}`;
+  for (const key of ['pw', 'secrets/pw']) {
+    const trim = ['history', 'trim', '--key', key, '--before', '0s ago', '--db', '5', '--yes'];
+    const env = { DISTRIBUTED_AT: at, NODE_OPTIONS: behind };
+    expect(await runProgram(trim, { env })).toMatchObject({ code: 0, stdout: has('erased the old values of the key') });
+  }
+  expect(await output('history show pw --db 5')).toMatch(/\tset\tnew\n.*\tset\t\(erased\)\n$/);
+  expect(await output('history show pw_hint --db 5')).toContain('hunter2');
+  expect((await run('history revert --all now --db 5')).stderr).toContain('the keys under "secrets/" are not reverted');
+  expect(await objects('history add --all --db 5 --window')).toMatchObject([{ kind: 'window', except: ['secrets/'] }]);
+});
+
 it('the prompt completes and hints the forms of HISTORY', () => {
   expect(complete('history ')[1]).toMatchObject({ choices: { length: 8 } });
   expect(complete('history di')[1]).toMatchObject({ choices: ['diff '] });

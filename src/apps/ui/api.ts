@@ -244,10 +244,10 @@ export interface TableCheck {
 export interface DeclaredHistory {
   readonly database: number;
   readonly prefix: Bytes;
-  /** 0 if there is no age limit. */
   /** `kept` or `window`. */
   readonly kind: string;
   readonly except: readonly Bytes[];
+  /** 0 if there is no age limit. */
   readonly keepMs: number;
   readonly maxBytes: number;
   readonly bytes: number;

@@ -4,9 +4,18 @@ import { noteCluster } from '../../apps/terminal/call.js';
 import { CliError, printNotice } from '../../apps/terminal/report.js';
 import { pluralize } from '../../apps/transfer/streams.js';
 import { formatAddress } from '../../client/address.js';
+import type { Core } from '../../client/core/core.js';
 import { hasCode } from '../../client/core/errors.js';
 import { prefixRange } from '../../client/db/keys.js';
-import { hasKeys, keyRange, type Moment, resolveMoment, type StoredDifference } from '../../client/history/pages.js';
+import {
+  declarations,
+  hasKeys,
+  hasPrefix,
+  keyRange,
+  type Moment,
+  resolveMoment,
+  type StoredDifference,
+} from '../../client/history/pages.js';
 import { RevertPlan, revertCommand } from '../../client/history/plan.js';
 import { tableKeyOf } from '../../client/tables/open.js';
 import { shellWord } from '../../client/tables/problems.js';
@@ -54,6 +63,13 @@ function refusalOf(plan: RevertPlan, operand: string, flags: HistoryFlags, since
   return new CliError(`nothing was reverted, because ${quoted(key)} ${revertReasons[reason]}${others}; ${remedy}`);
 }
 
+/** A revert reads one history, which for a wide prefix is that of all keys. */
+async function exceptionsUnder(core: Core, prefix: string): Promise<Buffer[]> {
+  const all = (await declarations(core.read.bind(core))).filter(({ database }) => database === core.database);
+  if (all.some((one) => one.prefix.length > 0 && hasPrefix(Buffer.from(prefix), one.prefix))) return [];
+  return all.flatMap(({ except }) => except).filter((one) => hasPrefix(one, Buffer.from(prefix)));
+}
+
 export function revert(operand: string, moment: Moment, flags: HistoryFlags): Promise<number> {
   // The suggested commands name revisions, which would mean something else in another cluster.
   noteCluster(flags.at.map(formatAddress));
@@ -80,6 +96,8 @@ export function revert(operand: string, moment: Moment, flags: HistoryFlags): Pr
       );
     if (namesKey && set + deleted + skip > 1)
       printNotice(`${quoted(operand)} is a prefix of other keys too; to revert only that key, pass --key`);
+    for (const prefix of flags.key ? [] : await exceptionsUnder(core, operand))
+      printNotice(`the keys under ${quoted(textOf(prefix))} are not reverted, because this history leaves them out`);
     if (!plan.canUndo)
       printNotice('this revert cannot be undone: the values that it replaces do not fit into the history');
     const hasWork = set + deleted > 0 || flags.ifUnchanged !== undefined;

@@ -79,7 +79,7 @@ it("says in `history add` which keys etcd's clients will not see", async () => {
   const longKey = `c/${'k'.repeat(16_384)}`;
   for (const line of ['SET c/plain 1', 'HSET c/hash f v', `SET ${longKey} 1`, 'SET other 1', 'HSET bull:1 f v'])
     await client.ask(line);
-  await cli('set c/large', 'v'.repeat(2 * MIB + 1));
+  await cli('set c/large', 'v'.repeat(2.5 * MIB));
   await cli('set c/fits', 'v'.repeat(1.5 * MIB));
   const within = [
     'keys holding a collection, such as "c/hash',
@@ -87,7 +87,7 @@ it("says in `history add` which keys etcd's clients will not see", async () => {
     'keys with a value above 2 MiB, such as "c/large',
   ];
   expect(unseen((await cli('history add c/')).stderr)).toEqual([
-    expect.stringMatching(/^keys without a history .* history add PREFIX .*"bull:1$/),
+    expect.stringMatching(/^keys without a history .* history add --at \S+ PREFIX .*"bull:1$/),
     ...within,
   ]);
   const { stderr } = await cli('history add --all --except bull:');

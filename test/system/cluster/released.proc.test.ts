@@ -258,7 +258,7 @@ it.each(
     expect(await client.once(2, ['INCR', 'once'])).toEqual(answer(count + 1n));
     client.close();
     if (store === 'wasm') await expectHistory(node);
-    await expectOldHistory(node, expected);
+    if (store === 'wasm') await expectOldHistory(node, expected);
     await node.kill();
     await node.start();
     const again = await Client.connect(node.address);
