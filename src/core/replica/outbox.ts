@@ -47,6 +47,11 @@ const firstResendMs = 1_000;
 export interface Owner {
   /** Extra time before the entry times out. */
   readonly extraTimeoutMs?: number;
+  /**
+   * Called before each sending. Returns an entry with the same number to send instead, which lacks requests that nobody
+   * waits for any more. Whichever comes first in the log counts.
+   */
+  revised?(): SealedEntry | undefined;
   /** Called when the entry's sequence number is decided, even if the entry was given up. */
   decided(): void;
   givenUp(why: GiveUpReason, mayHaveLeft: boolean): void;
@@ -157,6 +162,8 @@ export class Outbox {
   #sendUnsent(): void {
     for (; this.#firstUnsentIndex < this.#undecidedEntries.length; this.#firstUnsentIndex++) {
       const entry = this.#undecidedEntries[this.#firstUnsentIndex]!;
+      const revised = entry.givenUp ? undefined : entry.owner?.revised?.();
+      if (revised) Object.assign(entry, revised, { headerUsed: false });
       if (entry.headerUsed) {
         entry.record = withFreshHeader(entry.record);
         entry.headerUsed = false;

@@ -90,9 +90,13 @@ export function onlyReads({ program, sequenced }: Call): boolean {
   return sequenced === undefined && !('operations' in program) && partsOf(program).every(isReading);
 }
 
-/** Whether a call is a LOCKINFO with STALE, which needs no read barrier. No value of its options can be that word. */
+/** Whether a call needs no read barrier. No value of the options of LOCKINFO can be the word STALE. */
 export const acceptsStale = ({ program }: Call): boolean =>
-  Array.isArray(program) && isNamed(program[0], 'lockinfo') && program.slice(2).some((arg) => isNamed(arg, 'stale'));
+  'etcd' in program
+    ? program.isSerializable === true
+    : Array.isArray(program) &&
+      isNamed(program[0], 'lockinfo') &&
+      program.slice(2).some((arg) => isNamed(arg, 'stale'));
 
 function isReading(part: Part): boolean {
   if (!('source' in part)) return !commandNamed(part[0]!)!.flags.includes('write');

@@ -24,7 +24,7 @@ import { BatchWriter, readResults, splitResults } from './batch.js';
 import type { Client } from './client.js';
 import { failure, malformedFailure, refusedFor, tooLarge, unknownFor, writeLost } from './errors.js';
 import { type Reservations, sleep } from './long/reservations.js';
-import { type Commit, noProgress, type Progress, partsOf, RepeatedReply, type Run } from './request.js';
+import { type Call, type Commit, noProgress, type Progress, partsOf, RepeatedReply, type Run } from './request.js';
 import type { Program } from './run-request.js';
 import type { Server } from './server.js';
 
@@ -195,8 +195,20 @@ export class Forwarder {
     this.#tasksInFlight += tasks;
     this.#bytesInFlight += record.length;
     const since = runs.reduce((first, { since }) => Math.min(first, since), Number.POSITIVE_INFINITY);
-    outbox.add({ sequence, record, payloadCrc: store.crc32c(record.subarray(HEADER_BYTES)) }, since, {
+    const sealed = (bytes: Uint8Array) => ({
+      sequence,
+      record: bytes,
+      payloadCrc: store.crc32c(bytes.subarray(HEADER_BYTES)),
+    });
+    outbox.add(sealed(record), since, {
       extraTimeoutMs: extraTimeoutFor(runs),
+      revised: () => {
+        if (!runs.some(({ run }) => isAbandoned(run))) return undefined;
+        const revised = new BatchWriter();
+        for (const { run } of runs)
+          revised.run(isAbandoned(run) ? { ...run, tasks: [noOp] } : run, Number.POSITIVE_INFINITY);
+        return sealed(revised.finish({ origin, sequence }));
+      },
       givenUp: (why, mayHaveLeft) => {
         isGivenUp = true;
         for (const waitingRun of runs) fail(waitingRun, mayHaveLeft ? unknownFor(why) : refusedFor(why));
@@ -295,6 +307,11 @@ export class Forwarder {
     this.refuse(Number.POSITIVE_INFINITY, 'stopping');
   }
 }
+
+/** Stands for an abandoned call, so that each run of a batch keeps its place among the results. */
+const noOp: Call = { program: { parts: [], etcd: ['renew', []] } };
+
+const isAbandoned = ({ tasks: [task] }: Run): boolean => 'program' in task! && task.isAbandoned?.() === true;
 
 function beginsWithLockCommand({ run }: WaitingRun): boolean {
   const task = run.tasks[0]!;

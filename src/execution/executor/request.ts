@@ -27,6 +27,8 @@ export interface Call extends Omit<Request, 'permissions'> {
   readonly needsSources?: boolean;
   /** Is told the revision of the call's writes, if they have run on a thread. Not sent to the leader. */
   readonly onCommitted?: ((revision: number) => void) | undefined;
+  /** For the only call of a run: whether its client has given up. It is then not sent, and its reply means nothing. */
+  readonly isAbandoned?: (() => boolean) | undefined;
   /** The original request. Set only on the node that received it. */
   readonly sent?: Submitted | undefined;
 }

@@ -21,6 +21,9 @@ const invalidToken = refusal('unauthenticated', 'etcdserver: invalid auth token'
 const notEnabled = refusal('failedPrecondition', 'etcdserver: authentication is not enabled');
 const wrongPassword = refusal('invalidArgument', 'etcdserver: authentication failed, invalid user ID or password');
 
+/** A user's name, the end in Unix milliseconds, and a signature of 32 bytes. */
+const tokenForm = /^[\w-]+\.\d+\.[\w-]{43}$/;
+
 type Credentials = Pick<Wire, 'peer' | 'token'>;
 
 /** The last login of a connection. It holds while the users are the same. */
@@ -67,8 +70,8 @@ export class Auth {
     const expected = user?.isOn && (user.isOpen || user.secrets.length > 0) && this.#tokenOf(user, Number(end));
     const digestOf = (text: string) => env.secrets.digest(Buffer.from(text));
     const isValid = !!expected && env.secrets.equal(digestOf(expected), digestOf(token!));
-    // As in etcd, an open cluster ignores a header that is meant for a proxy.
-    if (token && !isValid && !users.isOpen) throw invalidToken;
+    // As in etcd, an open cluster ignores a header that is meant for a proxy. A revoked token must not become `default`.
+    if (token && !isValid && (!users.isOpen || tokenForm.test(token))) throw invalidToken;
     const identity = isValid ? { user: user!.name, isProved: true } : identityOf(peer, users);
     const endMs = isValid ? Number(end) : Number.POSITIVE_INFINITY;
     return { token, users: users.list, endMs, client: newClient(0, peer.remote, 0, 'line', identity) };

@@ -9,6 +9,7 @@ export interface Status {
 }
 
 export const noLeader = refusal('unavailable', 'etcdserver: no leader');
+export const deadlineExceeded = refusal('deadlineExceeded', 'context deadline exceeded');
 export const stopped = refusal('unavailable', 'etcdserver: server stopped');
 export const tooManyRequests = refusal('resourceExhausted', 'etcdserver: too many requests');
 export const tooLarge = refusal('invalidArgument', 'etcdserver: request is too large');
@@ -29,11 +30,16 @@ const byCode: Readonly<Record<string, Failure>> = {
   CLUSTERDOWN: timedOut,
 };
 
-export function statusOf(error: Failure): Status {
-  const { text } = byText.get(error.text) ?? byCode[error.code] ?? error;
+/** Clients take `noLeader` as final, so only a call that has asked for a leader gets it. Any other has timed out. */
+export function statusOf(error: Failure, needsLeader = false): Status {
+  const known = byText.get(error.text) ?? byCode[error.code] ?? error;
+  const { text } = known === noLeader && !needsLeader ? timedOut : known;
   const [, code = Code.unknown, rest = text] = /^ETCD (\d+) (.*)/s.exec(text) ?? [];
   return { code: Number(code), text: rest };
 }
+
+/** Whether the same request may succeed once the cluster has a leader that answers. */
+export const isTransient = (error: Failure): boolean => statusOf(error).text === statusOf(timedOut).text;
 
 /** A status as Go prints it, which is how a watch reports that it was refused. */
 export function reasonOf(error: Failure): string {

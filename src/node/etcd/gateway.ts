@@ -2,7 +2,7 @@
  * etcd's JSON gateway over HTTP/1.1, which Patroni uses: `POST /v3/kv/put` and so on, `/version`, and probes of health.
  * A call has one request, and a stream answers with a line for each response.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import { Code, refusal } from '../../execution/commands/etcd/requests.js';
 import type { Failure } from '../../execution/commands/replies/reply.js';
 import type { Peer, Wire } from './call.js';
@@ -70,7 +70,9 @@ class JsonWire implements Wire {
     const { code, text } = error;
     const status = httpStatuses[code] ?? 500;
     if (!response.headersSent) response.statusCode = status;
-    const ofStream = { error: { grpc_code: code, http_code: status, message: text } };
+    const ofStream = {
+      error: { grpc_code: code, http_code: status, message: text, http_status: STATUS_CODES[status] },
+    };
     response.end(lineOf(this.#method?.open ? ofStream : { error: text, code, message: text }));
     response.req.resume();
   }

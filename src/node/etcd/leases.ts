@@ -1,8 +1,15 @@
 /** The service Lease. src/execution/commands/etcd/leases.ts has what its requests do. */
 
 import { attachedIn, LEASE_BYTES } from '../../core/store/history.js';
-import { allLeases, attachmentsOf, findLease, isAttached, leaseIn } from '../../execution/commands/etcd/leases.js';
-import { pointOf, refusal } from '../../execution/commands/etcd/requests.js';
+import {
+  allLeases,
+  attachmentsOf,
+  findLease,
+  isAttached,
+  leaseIn,
+  mayWriteKeys,
+} from '../../execution/commands/etcd/leases.js';
+import { denialOfEtcd, pointOf, refusal } from '../../execution/commands/etcd/requests.js';
 import type { StoredRange } from '../../execution/commands/history/reader.js';
 import type { Client } from '../../execution/executor/client.js';
 import { clientKey } from '../../shared/protocol/databases.js';
@@ -36,15 +43,29 @@ export async function revoke(cluster: Cluster, client: Client, { ID }: LeaseRequ
   return { header: cluster.header(after) };
 }
 
-/** Renews several leases in one request, and answers each. A lease that does not exist has the TTL 0. */
+/**
+ * Renews several leases in one request, and answers each. A lease that does not exist has the TTL 0.
+ *
+ * Clients count a TTL from the reply, but the leader from its round. So a renewal that took long to commit is repeated
+ * once, and what the last one took is subtracted.
+ */
 export async function keepAlive(
   cluster: Cluster,
   client: Client,
   requests: readonly LeaseRequest[],
 ): Promise<object[]> {
   const leases = [...new Set(requests.map(({ ID }) => leaseOf(ID)))];
-  const { result, after } = await cluster.execute(client, ['renew', leases]);
-  const seconds = new Map(leases.map((lease, at) => [lease, result[at]]));
+  const { replica } = cluster.node;
+  const renew = async () => {
+    const startMs = replica.now();
+    const executed = await cluster.execute(client, ['renew', leases]);
+    return { ...executed, pastSeconds: Math.floor((replica.now() - startMs) / 1_000) };
+  };
+  const first = await renew();
+  const { result, after, pastSeconds } = first.pastSeconds > 0 ? await renew() : first;
+  // 0 would say that the lease has ended.
+  const left = (ttl: number): number => ttl && Math.max(1, ttl - pastSeconds);
+  const seconds = new Map(leases.map((lease, at) => [lease, left(result[at] as number)]));
   const header = cluster.header(after);
   return requests.map(({ ID }) => ({ header, ID, TTL: seconds.get(leaseOf(ID)) }));
 }
@@ -86,9 +107,13 @@ export function timeToLive(cluster: Cluster, call: Call, client: Client, request
   return gather(cluster.node, call, 'time', () => scanPages(cluster, [from, request.keys ? to : from], pieceOf));
 }
 
-export function list(cluster: Cluster, call: Call): Promise<Gathered> {
+/** Lists the leases that the client may revoke. */
+export function list(cluster: Cluster, call: Call, client: Client): Promise<Gathered> {
   const pieceOf = (keys: string[], isLast: boolean): Uint8Array => {
-    const leases = cluster.view().hasHistory ? keys.map((key) => ({ ID: idOf(leaseIn(key)) })) : [];
+    const view = cluster.view();
+    const permissions = cluster.node.replica.users.permissionsOf(client.identity);
+    const mayRevoke = (id: string) => !denialOfEtcd(permissions, ['revoke', id]) && mayWriteKeys(view, id, permissions);
+    const leases = (view.hasHistory ? keys.map(leaseIn).filter(mayRevoke) : []).map((id) => ({ ID: idOf(id) }));
     return encode(types.LeaseLeasesResponse, { header: isLast ? cluster.header() : undefined, leases });
   };
   return gather(cluster.node, call, 'writes', () => scanPages(cluster, allLeases, pieceOf));

@@ -104,8 +104,11 @@ export const methods: readonly Method[] = [
     types.LeaseTimeToLiveResponse,
     ({ cluster, call, client }, request) => timeToLive(cluster, call, client, request),
   ),
-  unary('Lease LeaseLeases lease/leases kv/lease/leases', types.Empty, types.LeaseLeasesResponse, ({ cluster, call }) =>
-    list(cluster, call),
+  unary(
+    'Lease LeaseLeases lease/leases kv/lease/leases',
+    types.Empty,
+    types.LeaseLeasesResponse,
+    ({ cluster, call, client }) => list(cluster, call, client),
   ),
   unary(
     'Cluster MemberList cluster/member/list',

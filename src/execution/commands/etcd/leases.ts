@@ -21,7 +21,7 @@ import {
 import { endOf } from '../../../shared/base/prefix.js';
 import type { Allowed } from '../context.js';
 import type { StoredRange } from '../history/reader.js';
-import { denialOfPut, permissionDenied, refusal } from './requests.js';
+import { denialOfPut, refusal } from './requests.js';
 import type { Past } from './view.js';
 
 /** The change of one record. `null` deletes it. */
@@ -90,14 +90,15 @@ export const extend = ({ id, seconds, listedAt }: Lease, deadline: number): Writ
 export const isAttached = (view: Past, attachment: string): boolean =>
   view.record(attachedIn(attachment))?.revision === view.record(attachment)!.revision;
 
-/** Throws unless the user may write the first `maxKeys` keys of a lease. */
-export function checkKeys(view: Past, id: string, permissions: Allowed, maxKeys = Number.POSITIVE_INFINITY): void {
-  if (permissions === 'all') return;
+/** Whether the user may write the first `maxKeys` keys of a lease. By default, these are enough to show its owner. */
+export function mayWriteKeys(view: Past, id: string, permissions: Allowed, maxKeys = 100): boolean {
+  if (permissions === 'all') return true;
   let count = 0;
   for (const attachment of view.records(attachmentsOf(id), 16)) {
-    if (++count > maxKeys) return;
-    if (denialOfPut(permissions, attachedIn(attachment)) && isAttached(view, attachment)) throw permissionDenied;
+    if (++count > maxKeys) break;
+    if (denialOfPut(permissions, attachedIn(attachment)) && isAttached(view, attachment)) return false;
   }
+  return true;
 }
 
 export function* deleteKeys(view: Past, id: string): Generator<Write> {

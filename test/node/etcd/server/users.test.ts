@@ -89,6 +89,54 @@ it("keeps a user from the lease of another user's keys", async () => {
   await expect(app.call('Put', { key: 'h/app/a', lease: 1 })).rejects.toMatchObject(denied);
 });
 
+it('neither lists nor renews a lease for a user who may not revoke it, but renews its own in the same stream', async () => {
+  const { cluster, app, root } = await sceneWithUsers();
+  for (const ID of [1, 2]) await root.call('LeaseGrant', { ID, TTL: 10 });
+  await root.call('Put', { key: 'h/other', lease: 1 });
+  await app.call('Put', { key: 'h/app/a', lease: 2 });
+  expect((await app.call('LeaseLeases')).leases).toEqual([{ ID: 2 }]);
+  const seconds: number[] = [];
+  const stream = app.client.open('LeaseKeepAlive', { message: ({ TTL }) => seconds.push(TTL), end() {} });
+  await cluster.sleep(6_000);
+  for (const ID of [1, 2]) stream.send({ ID });
+  await cluster.sleep(6_000);
+  expect([seconds, (await root.call('Range', all)).kvs.map(({ key }) => key)]).toEqual([[0, 10], ['h/app/a']]);
+});
+
+it('shows no old value to a user whose rules deny HISTORY, but serves its watches', async () => {
+  const { cluster, app, ask, logIn } = await sceneWithUsers();
+  await ask('ACL SETUSER new on >new-secret ~h/app/* +@read +@write -history');
+  const { call, watch } = await logIn('new');
+  await app.call('Put', { key: 'h/app/present', value: 'a' });
+  const { revision } = (await app.call('Put', { key: 'h/app/secret', value: 'hunter2' })).header;
+  await app.call('DeleteRange', { key: 'h/app/secret' });
+  const old = { key: 'h/app/secret', revision };
+  expect((await app.call('Range', old)).kvs).toMatchObject([{ value: 'hunter2' }]);
+  await expect(call('Range', old)).rejects.toThrow(/compacted/);
+  for (const writes of [[], [put('h/app/other')]])
+    await expect(call('Txn', { success: [{ request_range: old }, ...writes] })).rejects.toThrow(/compacted/);
+  expect((await call('Range', { key: 'h/app/present', revision })).kvs).toMatchObject([{ value: 'a' }]);
+  const from = (start_revision: number) => ({ ...own, start_revision, prev_kv: true });
+  const [allowed, early, late] = [
+    await app.watch(from(revision)),
+    await watch(from(revision)),
+    await watch(from(revision + 1)),
+  ];
+  await call('Put', { key: 'h/app/present', value: 'b' });
+  await cluster.sleep(100);
+  expect([allowed.events().length, early.events(), early.responses.at(-1)!.canceled]).toEqual([3, [], true]);
+  expect(late.events().map(({ type, prev_kv }) => [type, prev_kv?.value])).toEqual([
+    ['DELETE', undefined],
+    ['PUT', 'a'],
+  ]);
+});
+
+it('refuses a revoked token although the default user is on', async () => {
+  const { app, ask } = await sceneWithUsers();
+  await ask('ACL SETUSER default on', 'ACL SETUSER app resetpass >other');
+  await expect(app.call('Put', { key: 'h/a' })).rejects.toMatchObject(invalidToken);
+});
+
 it.each([
   ['loses its keys', 'ACL SETUSER app resetkeys', []],
   ['gets a new password', 'ACL SETUSER app resetpass >other', [{ code: 16, text: invalidToken.message }]],

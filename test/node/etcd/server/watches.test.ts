@@ -219,13 +219,31 @@ it('the index finds exactly the ranges that have a key', () => {
   );
 });
 
-it('lets a stream that needs a leader wait for a failover', async () => {
+it('refuses a new call that needs a leader at once, and lets an open one wait for a failover', async () => {
   const { cluster, clientOf } = await scene();
-  const { client, watch } = clientOf(2);
+  const { client, call, watch } = clientOf(2);
   client.needsLeader = true;
+  const { ends, events } = await watch(all);
   cluster.kill(cluster.node(1));
   await cluster.sleep(20);
-  expect((await watch(all)).responses).toMatchObject([{ created: true, canceled: false }]);
+  await expect(call('Range', all)).rejects.toThrow('etcdserver: no leader');
+  await clientOf(2).call('Put', { key: 'h/a' });
+  await cluster.until(() => events().length === 1);
+  expect(ends).toEqual([]);
+});
+
+it('keeps the watchers of a stream through an outage of a minute, and creates a new one after it', async () => {
+  const { cluster, call, watch } = await scene();
+  const { stream, ends, events } = await watch({ key: 'h/a' });
+  cluster.partition(cluster.node(2));
+  stream.send({ create_request: { key: 'h/b' } });
+  await expect(call('Range', all)).rejects.toMatchObject({ code: 14, message: 'etcdserver: request timed out' });
+  await cluster.sleep(60_000);
+  cluster.heal();
+  await cluster.sleep(5_000);
+  for (const key of ['h/a', 'h/b']) await call('Put', { key });
+  await cluster.sleep(100);
+  expect([events().map(({ kv }) => kv.key), ends]).toEqual([['h/a', 'h/b'], []]);
 });
 
 it('watches from the revision of a range that directly follows a declaration', async () => {
