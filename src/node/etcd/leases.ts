@@ -26,14 +26,19 @@ const bytesPerStep = 64 * 1024;
 /** The id 0 names no lease, but its key must not be a prefix of the others. */
 const leaseOf = (id: Int64): string => idText(id).padStart(LEASE_BYTES, '\0');
 
-export async function grant(cluster: Cluster, client: Client, { ID, TTL }: LeaseRequest): Promise<object> {
-  if (numberOf(TTL) > maxLeaseSeconds) throw ttlTooLarge;
+/** Without an id, the lease gets a random one. */
+export async function grantLease(cluster: Cluster, client: Client, id: string, seconds: number) {
   // Like etcd's, our ids are positive, and have the same number of digits.
   const random = Buffer.from(cluster.node.env.random.bytes(LEASE_BYTES));
   random[0] = (random[0]! & 0x3f) | 0x40;
-  const lease = idText(ID) || textOf(random);
+  const lease = id || textOf(random);
+  return { lease, ...(await cluster.execute(client, ['grant', lease, seconds])) };
+}
+
+export async function grant(cluster: Cluster, client: Client, { ID, TTL }: LeaseRequest): Promise<object> {
+  if (numberOf(TTL) > maxLeaseSeconds) throw ttlTooLarge;
   const seconds = Math.max(numberOf(TTL), minLeaseSeconds);
-  const { after } = await cluster.execute(client, ['grant', lease, seconds]);
+  const { lease, after } = await grantLease(cluster, client, idText(ID), seconds);
   return { header: cluster.header(after), ID: idOf(lease), TTL: seconds };
 }
 

@@ -1,4 +1,4 @@
-/** The messages of etcd's v3 API that are served, with the names and numbers of its rpc.proto and kv.proto. */
+/** The messages of etcd's v3 API that are served, with the names and numbers of its .proto files. */
 import protobuf, { type Type } from 'protobufjs/light.js';
 import type { KeyValue } from '../../execution/commands/etcd/view.js';
 import { clientKey } from '../../shared/protocol/databases.js';
@@ -41,6 +41,16 @@ const fieldsByMessage = {
   LeaseTimeToLiveRequest: 'ID keys?',
   LeaseTimeToLiveResponse: `${header} ID TTL grantedTTL keys:bytes*`,
   LeaseLeasesResponse: `${header} leases:Lease*`,
+  LockRequest: 'name:bytes lease',
+  LockResponse: `${header} key:bytes`,
+  UnlockRequest: 'key:bytes',
+  CampaignRequest: 'name:bytes lease value:bytes',
+  LeaderKey: 'name:bytes key:bytes rev lease',
+  CampaignResponse: `${header} leader:LeaderKey`,
+  ProclaimRequest: 'leader:LeaderKey value:bytes',
+  ResignRequest: 'leader:LeaderKey',
+  LeaderRequest: 'name:bytes',
+  LeaderResponse: `${header} kv:KeyValue`,
   Member: 'ID:uint64 name:string peerURLs:string* clientURLs:string* isLearner?',
   MemberListResponse: `${header} members:Member*`,
   StatusResponse:

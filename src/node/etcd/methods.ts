@@ -1,25 +1,11 @@
 /** The methods of etcd's API that are served. */
 import type { Type } from 'protobufjs/light.js';
-import type { Client } from '../../execution/executor/client.js';
-import type { Auth } from './auth.js';
-import type { Call } from './call.js';
-import type { Cluster } from './cluster.js';
+import type { Context } from './context.js';
 import type { Gathered } from './gather.js';
 import { execute, range } from './kv.js';
 import { grant, keepAlive, list, revoke, timeToLive } from './leases.js';
-import type { Members } from './members.js';
 import { encode, type Int64, type LeaseRequest, numberOf, types, type WatchRequest } from './messages.js';
-import type { Watches } from './watch/watches.js';
-
-export interface Context {
-  readonly cluster: Cluster;
-  readonly auth: Auth;
-  readonly members: Members;
-  readonly watches: Watches;
-  readonly call: Call;
-  /** Undefined for a method that needs no login. */
-  readonly client: Client;
-}
+import { campaign, leaderOf, lock, observe, proclaim, type QueueRequest, resign, unlock } from './queues.js';
 
 export interface Method {
   /** As in gRPC's path. */
@@ -31,6 +17,8 @@ export interface Method {
   readonly response: Type;
   /** Whether it may begin without a login. */
   readonly isOpen: boolean;
+  /** Whether it can wait as long as a stream, and so ends like one when the node stops or has no leader. */
+  readonly waits?: boolean;
   /** Returns the response, or its encoding. */
   readonly answer?: (context: Context, request: never) => object | Promise<object | Gathered>;
   /** For a stream: returns what handles its requests. */
@@ -58,6 +46,7 @@ const write = (name: string, path: string, field: string): Method => {
     execute(cluster, call, client, { [field]: message }),
   );
 };
+const election = 'v3electionpb.Election';
 const serving = 1;
 const getAlarms = 0;
 const noSpace = 1;
@@ -110,6 +99,18 @@ export const methods: readonly Method[] = [
     types.LeaseLeasesResponse,
     ({ cluster, call, client }) => list(cluster, call, client),
   ),
+  method('v3lockpb.Lock Lock lock/lock', types.LockRequest, types.LockResponse, { answer: lock, waits: true }),
+  unary('v3lockpb.Lock Unlock lock/unlock', types.UnlockRequest, types.Headed, unlock),
+  method(`${election} Campaign election/campaign`, types.CampaignRequest, types.CampaignResponse, {
+    answer: campaign,
+    waits: true,
+  }),
+  unary(`${election} Proclaim election/proclaim`, types.ProclaimRequest, types.Headed, proclaim),
+  unary(`${election} Resign election/resign`, types.ResignRequest, types.Headed, resign),
+  unary(`${election} Leader election/leader`, types.LeaderRequest, types.LeaderResponse, leaderOf),
+  method(`${election} Observe election/observe`, types.LeaderRequest, types.LeaderResponse, {
+    open: (context) => (requests: QueueRequest[]) => observe(context, requests[0]!),
+  }),
   unary(
     'Cluster MemberList cluster/member/list',
     types.Empty,

@@ -19,7 +19,7 @@ it('keeps the promises of mutex, election, STM, watch and session through faults
   const recipes = background([compileGo('test/node/etcd/programs/recipes.go', cwd), ...addresses], cwd);
   await throughFaults(members, async () => {
     const seen = recipes.stdout.length;
-    for (const name of ['mutex', 'election', 'stm', 'watch'])
+    for (const name of ['mutex', 'service', 'election', 'candidate', 'stm', 'watch'])
       await whileRunning(recipes, `${name} goes on`, () => recipes.stdout.slice(seen).split(name).length > 20);
   });
   expect(await runUntilDone('etcdctl get alive --keys-only')).toBe('alive\n\n');

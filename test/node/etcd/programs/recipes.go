@@ -1,5 +1,6 @@
-// Runs the mutex, the election and the STM of etcd's Go client, with a watch and a session beside them, until it is
-// killed. It prints the name of each recipe that has made progress, and exits if one breaks its promise.
+// Runs the mutex, the election and the STM of etcd's Go client, and the services Lock and Election on the same keys,
+// with a watch and a session beside them, until it is killed.
+// It prints the name of each recipe that has made progress, and exits if one breaks its promise.
 package main
 
 import (
@@ -16,6 +17,8 @@ import (
 	"go.etcd.io/etcd/api/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+	"go.etcd.io/etcd/server/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/etcdserver/api/v3lock/v3lockpb"
 )
 
 const accounts = 4
@@ -107,6 +110,44 @@ func lock(ctx context.Context, session *concurrency.Session) error {
 	return mutex.Unlock(ctx)
 }
 
+// The same mutex, through the service that clients for Java and Rust use.
+func lockByService(ctx context.Context, session *concurrency.Session) error {
+	service := v3lockpb.NewLockClient(session.Client().ActiveConnection())
+	reply, err := service.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("mutex"), Lease: int64(session.Lease())})
+	if err != nil {
+		return err
+	}
+	mutexRole.hold("mutex", reply.Header.Revision)
+	_, err = service.Unlock(ctx, &v3lockpb.UnlockRequest{Key: reply.Key})
+	return err
+}
+
+func campaignByService(ctx context.Context, session *concurrency.Session) error {
+	service := v3electionpb.NewElectionClient(session.Client().ActiveConnection())
+	name, value := []byte("election"), []byte(fmt.Sprint(session.Lease()))
+	won, err := service.Campaign(ctx, &v3electionpb.CampaignRequest{Name: name, Lease: int64(session.Lease())})
+	if err != nil {
+		return err
+	}
+	leaderRole.hold("election", won.Leader.Rev)
+	if _, err := service.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: won.Leader, Value: value}); err != nil {
+		return err
+	}
+	observer, err := service.Observe(ctx, &v3electionpb.LeaderRequest{Name: name})
+	if err != nil {
+		return err
+	}
+	leader, err := observer.Recv()
+	if err != nil {
+		return err
+	}
+	if string(leader.Kv.Value) != string(value) {
+		log.Fatalf("%s has won, but %s leads", value, leader.Kv.Value)
+	}
+	_, err = service.Resign(ctx, &v3electionpb.ResignRequest{Leader: won.Leader})
+	return err
+}
+
 func campaign(ctx context.Context, session *concurrency.Session) error {
 	election := concurrency.NewElection(session, "election")
 	name := fmt.Sprint(session.Lease())
@@ -182,9 +223,14 @@ func main() {
 	go watch(client, put.Header.Revision)
 	for worker := 0; worker < 3; worker++ {
 		own := connect()
-		go repeat("mutex", withSession(own, lock))
 		go repeat("election", withSession(own, campaign))
+		go repeat("candidate", withSession(own, campaignByService))
 		go repeat("stm", func(ctx context.Context) error { return transfer(ctx, own) })
+	}
+	for worker := 0; worker < 10; worker++ {
+		own := connect()
+		go repeat("mutex", withSession(own, lock))
+		go repeat("service", withSession(own, lockByService))
 	}
 	<-session.Done()
 	log.Fatal("the session has ended")

@@ -3,6 +3,7 @@ import type { Wire } from '../../../../src/node/etcd/call.js';
 import type { Status } from '../../../../src/node/etcd/errors.js';
 import { Services } from '../../../../src/node/etcd/etcd.js';
 import type { Input } from '../../../../src/node/etcd/input.js';
+import { types } from '../../../../src/node/etcd/messages.js';
 import { type Method, methods } from '../../../../src/node/etcd/methods.js';
 import type { NodeRuntime } from '../../../../src/node/server/main.js';
 import type { SimCluster, SimNode } from '../../../../src/testing/sim/cluster.js';
@@ -44,6 +45,9 @@ export interface Response {
   readonly keys: readonly string[];
   readonly leases: readonly { readonly ID: number }[];
   readonly token: string;
+  readonly key: string;
+  readonly kv: KeyValue;
+  readonly leader: object;
 }
 
 export class EtcdError extends Error {
@@ -67,7 +71,8 @@ function mapped(value: unknown, convert: (leaf: unknown, name: string) => unknow
 }
 
 export function encodeRequest({ request: type }: Method, request: object): Buffer {
-  const withBytes = mapped(request, (leaf, name) => (byteFields.has(name) ? Buffer.from(`${leaf}`, 'latin1') : leaf));
+  const isBytes = (name: string) => byteFields.has(name) || (name === 'name' && type !== types.AuthenticateRequest);
+  const withBytes = mapped(request, (leaf, name) => (isBytes(name) ? Buffer.from(`${leaf}`, 'latin1') : leaf));
   return Buffer.from(type.encode(type.fromObject(withBytes as object)).finish());
 }
 

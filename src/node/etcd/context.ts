@@ -1,0 +1,17 @@
+/** What a method of etcd's API gets. */
+import type { Client } from '../../execution/executor/client.js';
+import type { Auth } from './auth.js';
+import type { Call } from './call.js';
+import type { Cluster } from './cluster.js';
+import type { Members } from './members.js';
+import type { Watches } from './watch/watches.js';
+
+export interface Context {
+  readonly cluster: Cluster;
+  readonly auth: Auth;
+  readonly members: Members;
+  readonly watches: Watches;
+  readonly call: Call;
+  /** Undefined for a method that needs no login. */
+  readonly client: Client;
+}
