@@ -1,8 +1,9 @@
 /**
- * etcd's JSON gateway over HTTP/1.1, which Patroni uses: `POST /v3/kv/put` and so on, `/version`, and probes of health.
+ * etcd's JSON gateway, which Patroni uses: `POST /v3/kv/put` and so on, `/version`, and probes of health.
  * A call has one request, and a stream answers with a line for each response.
  */
-import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
+import { type IncomingMessage, STATUS_CODES } from 'node:http';
+import type { Readable, Writable } from 'node:stream';
 import { Code, refusal } from '../../execution/commands/etcd/requests.js';
 import type { Failure } from '../../execution/commands/replies/reply.js';
 import type { Peer, Wire } from './call.js';
@@ -14,6 +15,16 @@ import { maxJsonReplyBytes, maxLoginBytes, maxMessageBytes, maxStreamedBytes } f
 import { etcdVersion } from './members.js';
 import type { Pieces } from './messages.js';
 import { type Method, methods } from './methods.js';
+
+/** What the requests and responses of HTTP/1.1 and HTTP/2 have in common. */
+type HttpRequest = Readable & Pick<IncomingMessage, 'headers' | 'httpVersionMajor' | 'method' | 'socket' | 'url'>;
+
+interface HttpResponse extends Writable {
+  readonly req: Readable;
+  readonly headersSent: boolean;
+  statusCode: number;
+  setHeader(name: string, value: string): void;
+}
 
 const methodsByPath = new Map(
   methods.flatMap((method) =>
@@ -43,10 +54,10 @@ class JsonWire implements Wire {
   readonly token: string | undefined;
   readonly needsLeader: boolean;
   readonly maxReplyBytes = maxJsonReplyBytes;
-  readonly #response: ServerResponse;
+  readonly #response: HttpResponse;
   readonly #method: Method | undefined;
 
-  constructor({ headers }: IncomingMessage, response: ServerResponse, method: Method | undefined, peer: Peer) {
+  constructor({ headers }: HttpRequest, response: HttpResponse, method: Method | undefined, peer: Peer) {
     this.#response = response;
     this.#method = method;
     this.peer = peer;
@@ -82,11 +93,11 @@ class JsonWire implements Wire {
   }
 }
 
-function readRequest(request: IncomingMessage, { request: type, open, isOpen }: Method, input: Input): void {
+function readRequest(request: HttpRequest, { request: type, open, isOpen }: Method, input: Input): void {
   // Base64 has four characters for three bytes.
   const maxBytes = open ? maxStreamedBytes : isOpen ? maxLoginBytes : (3 * maxMessageBytes) / 2;
-  const isChunked = request.headers['transfer-encoding'] !== undefined;
-  const length = isChunked ? maxBytes : Number(request.headers['content-length'] ?? 0);
+  const isChunked = request.headers['transfer-encoding'] !== undefined || request.httpVersionMajor === 2;
+  const length = Number(request.headers['content-length'] ?? (isChunked ? maxBytes : 0));
   if (length > maxBytes) return void input.call.end(tooLarge);
   const read = (): void => {
     const body = Buffer.allocUnsafe(length);
@@ -109,7 +120,7 @@ function readRequest(request: IncomingMessage, { request: type, open, isOpen }: 
   if (input.expect(length, read)) read();
 }
 
-export function serveJson(services: Services, request: IncomingMessage, response: ServerResponse, peer: Peer): void {
+export function serveJson(services: Services, request: HttpRequest, response: HttpResponse, peer: Peer): void {
   const [path, query] = request.url!.split('?') as [string, string?];
   const method = methodsByPath.get(path);
   const wire = new JsonWire(request, response, method, peer);
