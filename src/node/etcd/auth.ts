@@ -70,7 +70,7 @@ export class Auth {
     const expected = user?.isOn && (user.isOpen || user.secrets.length > 0) && this.#tokenOf(user, Number(end));
     const digestOf = (text: string) => env.secrets.digest(Buffer.from(text));
     const isValid = !!expected && env.secrets.equal(digestOf(expected), digestOf(token!));
-    // As in etcd, an open cluster ignores a header that is meant for a proxy. A revoked token must not become `default`.
+    // As in etcd, an open cluster ignores a header meant for a proxy. A revoked token must not become `default`.
     if (token && !isValid && (!users.isOpen || tokenForm.test(token))) throw invalidToken;
     const identity = isValid ? { user: user!.name, isProved: true } : identityOf(peer, users);
     const endMs = isValid ? Number(end) : Number.POSITIVE_INFINITY;

@@ -1,6 +1,6 @@
 /**
- * The services Lock and Election, which clients for Java and Rust need. They use the keys of the recipes in Go's client,
- * so both kinds exclude each other: a contender is the key NAME/LEASE, and the one that was created first has won.
+ * The services Lock and Election, which clients for Java and Rust need. They use the keys of Go's recipes, so both
+ * kinds exclude each other: a contender is the key NAME/LEASE, and the one that was created first has won.
  *
  * Invariants:
  * - A call wins only by a linearizable read in which its key exists, and no older one does.
