@@ -1,5 +1,5 @@
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { dataDirOfUp, nodeDirOf } from '../../src/cli/serve/data-directories.js';
 import { writeBootstrap } from '../../src/core/log/bootstrap-record.js';
@@ -13,9 +13,10 @@ import { fake } from '../support/fake.js';
 
 let root: string;
 beforeEach(() => {
-  root = temporaryDirectory();
+  root = join(temporaryDirectory(), 'my data');
+  mkdirSync(root);
 });
-afterEach(() => removeDirectory(root));
+afterEach(() => removeDirectory(dirname(root)));
 
 const filledId = (byte: number) => new Uint8Array(IDENTITY_BYTES).fill(byte);
 
@@ -58,7 +59,7 @@ describe('the default data directory of `up`', () => {
     ['a node that waits to join', () => mkdirSync(nodeDirOf(root, 2)), 3],
   ])('is apart from %s', (_, prepare, count) => {
     prepare();
-    const notice = expect.stringContaining(`pass --data-dir ${root}`);
+    const notice = expect.stringContaining(`pass --data-dir '${root}'`);
     expect(choose(count)).toEqual({ directory: join(root, 'up'), notices: [notice] });
   });
 

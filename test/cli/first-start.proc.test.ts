@@ -111,7 +111,7 @@ it('up refuses the same mistakes, and runs beside a single node', async () => {
   expect(readdirSync(cwd)).toEqual([]);
   expect(await start({}, up)).toBe('ready');
   expect(await start({ DISTRIBUTED_DATA_DIR: '' }, up)).toMatch(/^2 .*the data is in data.up: unset/);
-  expect(await start({}, [...up, '--data-dir=data'])).toMatch(/^2 .*to use it, pass --data-dir data.up;/);
+  expect(await start({}, [...up, '--data-dir=data'])).toMatch(/^2 .*to use it, pass --data-dir '?data.up'?;/);
   expect(await start({})).toBe('ready');
   expect(logs.at(-1)).toMatch(/starts empty, in .*node-1; the data of "npm start" is in .*data.up,/);
   await start({});

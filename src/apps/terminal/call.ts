@@ -14,7 +14,7 @@
 import { existsSync } from 'node:fs';
 import { basename, delimiter, isAbsolute, join, relative, sep } from 'node:path';
 import { type Address, defaultAddress, formatAddress } from '../../client/address.js';
-import { shellWord } from '../../client/tables/problems.js';
+import { shellWord } from '../../shared/base/shell-word.js';
 
 /** The nodes that a command asks if the user names none: those of `distributed up`. */
 export const defaultNodes: readonly Address[] = [8080, 8081, 8082].map((port) => ({ ...defaultAddress, port }));

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { CliError } from '../../apps/terminal/report.js';
-import { shellWord } from '../../client/tables/problems.js';
+import { shellWord } from '../../shared/base/shell-word.js';
 import { readCertAndKey } from '../../shared/env/tls/credentials.js';
 import { clientUri, nodeUri } from '../../shared/protocol/certificate-names.js';
 import { option } from '../flag.js';

@@ -1,7 +1,7 @@
 /** The commands `distributed user …` and their flags. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { CliError, table } from '../../apps/terminal/report.js';
-import { shellWord } from '../../client/tables/problems.js';
+import { shellWord } from '../../shared/base/shell-word.js';
 import { TELL_UNCONFIRMED } from '../../shared/protocol/resp-client.js';
 import { type AtFlags, addAt } from '../at.js';
 import { askSecrets, readPasswords } from '../password-input.js';

@@ -18,7 +18,7 @@ import {
 } from '../../client/history/pages.js';
 import { RevertPlan, revertCommand } from '../../client/history/plan.js';
 import { tableKeyOf } from '../../client/tables/open.js';
-import { shellWord } from '../../client/tables/problems.js';
+import { shellWord } from '../../shared/base/shell-word.js';
 import { type Consent, isUnkept, type RevertReason, revertReasons } from '../../shared/protocol/revert.js';
 import { isConfirmed } from '../confirm.js';
 import { quoted, textOf } from '../display/words.js';

@@ -14,7 +14,7 @@ import {
   statePages,
   versionPages,
 } from '../../client/history/pages.js';
-import { shellWord } from '../../client/tables/problems.js';
+import { shellWord } from '../../shared/base/shell-word.js';
 import { quoted, textOf } from '../display/words.js';
 import { withCluster } from '../verbs/cluster.js';
 import { paint, print } from '../verbs/output.js';

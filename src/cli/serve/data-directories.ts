@@ -6,6 +6,7 @@ import { readBootstrap } from '../../core/log/bootstrap-record.js';
 import { readMeta } from '../../core/log/meta.js';
 import type { BootstrapRecord } from '../../core/log/types.js';
 import { crc32c } from '../../core/store/crc32c.js';
+import { shellWord } from '../../shared/base/shell-word.js';
 import { realDisk } from '../../shared/env/real-disk.js';
 
 export const nodeDirOf = (dataDir: string, id: number): string => join(dataDir, `node-${id}`);
@@ -57,7 +58,7 @@ export function refuseNestedCluster(dataDir: string): void {
   const found = !hasNodes(dataDir) && namesIn(dataDir).find((name) => hasNodes(join(dataDir, name)));
   if (!found) return;
   const inner = join(dataDir, found);
-  const remedy = `to use it, pass --data-dir ${inner}; for a new cluster, pass another directory`;
+  const remedy = `to use it, pass --data-dir ${shellWord(inner)}; for a new cluster, pass another directory`;
   throw new CliError(`${dataDir} has no data, but ${inner} has that of a cluster; ${remedy}`, 2);
 }
 
@@ -97,7 +98,7 @@ export function dataDirOfUp(count: number, notify: (text: string) => void, root 
   if (ids.length > 0)
     notify(
       `starting a new cluster in ${upDirectory}, apart from ${directories}; ` +
-        `to use that data and add the missing nodes to its cluster, pass --data-dir ${root}`,
+        `to use that data and add the missing nodes to its cluster, pass --data-dir ${shellWord(root)}`,
     );
   return upDirectory;
 }

@@ -4,7 +4,7 @@ import { withInvocation } from '../../apps/terminal/call.js';
 import { encodeLine } from '../../client/line-codec.js';
 import { catalogKey } from '../../client/tables/layout.js';
 import { isCatalog, type TableKey, tableKeyOf } from '../../client/tables/open.js';
-import { shellWord } from '../../client/tables/problems.js';
+import { shellWord } from '../../shared/base/shell-word.js';
 import type { ClusterClient } from './cluster-client.js';
 import { keysOfLine } from './denied.js';
 import { withOwnConnection } from './keys.js';

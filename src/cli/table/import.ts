@@ -18,8 +18,9 @@ import { type Fields, type Index, objectIn, recordKey } from '../../client/table
 import { Load } from '../../client/tables/load/load.js';
 import { existsReason } from '../../client/tables/load/plan.js';
 import { definitionOf, type OpenDefinition, storedCatalog, storedIndexes } from '../../client/tables/open.js';
-import { describeIndex, notBuilt, shellWord } from '../../client/tables/problems.js';
+import { describeIndex, notBuilt } from '../../client/tables/problems.js';
 import { checkAgainstStored, replacementFrom } from '../../client/tables/schema/put.js';
+import { shellWord } from '../../shared/base/shell-word.js';
 import { decodeText } from '../../shared/base/text.js';
 import { print } from '../verbs/output.js';
 import { type Column, columnIn, columnsOf, declaredColumns, typedHeadingOf } from './columns.js';

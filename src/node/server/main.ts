@@ -36,6 +36,7 @@ import { LoadProgress } from '../../core/replica/snapshots/progress.js';
 import type { LoggedUsers } from '../../core/replica/users/users.js';
 import { crc32c } from '../../core/store/crc32c.js';
 import type { Store, StoreOptions } from '../../core/store/store.js';
+import { shellWord } from '../../shared/base/shell-word.js';
 import type { Env, Listener, Socket } from '../../shared/env/env.js';
 import { ListenError } from '../../shared/env/env.js';
 import { formatAddress } from '../../shared/protocol/address.js';
@@ -311,7 +312,8 @@ export class NodeRuntime implements ReplicaHost {
     return new NodeError(
       `node ${id} stops, because ${dataDir} has acknowledged writes that the leader lacks (${message}): ` +
         'the other members run on an old copy of a data directory, or on disks that have lost writes. ' +
-        `To keep these writes and lose the later ones, stop all nodes and run \`distributed recover --data-dir ${dataDir}\`. ` +
+        'To keep these writes and lose the later ones, stop all nodes and run ' +
+        `\`distributed recover --data-dir ${shellWord(dataDir)}\`. ` +
         'To give them up, start this node with an empty directory',
       'no-place',
     );
