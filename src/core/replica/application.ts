@@ -7,6 +7,7 @@ import type { NodeId, Proposal } from '../raft/types.js';
 import type { HistorySummary } from '../store/history.js';
 import type { GiveUpReason, StoreStats } from '../store/store.js';
 import type { KeptScripts } from './membership/changes.js';
+import type { Histogram } from './metrics/meters.js';
 
 /** The receivers of the store's replies. */
 export interface Clients {
@@ -72,7 +73,7 @@ export interface Application {
   /** On the leader: whether etcd's API has leases. The store does not know their deadlines either. */
   readonly hasEtcdLeases: boolean;
   /** Undefined without `--etcd-port`. */
-  readonly etcd: EtcdFigures | undefined;
+  readonly etcd: { readonly figures: EtcdFigures } | undefined;
   isBatch(record: Uint8Array): boolean;
   /** Fetches a member's STATUS reply, or an error, as JSON. */
   reportOf(id: NodeId): Promise<string>;
@@ -112,5 +113,13 @@ export interface Cache {
 export interface EtcdFigures {
   /** The calls so far, by method. */
   readonly calls: Readonly<Record<string, number>>;
+  /** The calls that have ended, by `METHOD,CODE`. */
+  readonly handled: Readonly<Record<string, number>>;
+  /** The requests so far, by their names as commands, such as `etcd|put`. */
+  readonly commands: Readonly<Record<string, number>>;
+  readonly durations: Histogram;
+  readonly leases: number;
   readonly watchers: number;
+  readonly laggingWatchers: number;
+  readonly compactedRevision: number | undefined;
 }

@@ -3,6 +3,7 @@ import type { Client } from '../../execution/executor/client.js';
 import type { Auth } from './auth.js';
 import type { Call } from './call.js';
 import type { Cluster } from './cluster.js';
+import type { Figures } from './figures.js';
 import type { Members } from './members.js';
 import type { Watches } from './watch/watches.js';
 
@@ -11,7 +12,8 @@ export interface Context {
   readonly auth: Auth;
   readonly members: Members;
   readonly watches: Watches;
+  readonly figures: Figures;
   readonly call: Call;
-  /** Undefined for a method that needs no login. */
+  /** May be undefined for a method that needs no login. */
   readonly client: Client;
 }

@@ -5,9 +5,16 @@ import { type Figure, type MetricRow, type Metrics, metricTable } from '../../co
 
 export const contentType = Registry.PROMETHEUS_CONTENT_TYPE;
 
+/** The value of a single label may have commas. */
+function labelsOf(label: string, text: string): Record<string, string | undefined> {
+  const values = label.includes(',') ? text.split(',') : [text];
+  return Object.fromEntries(label.split(',').map((name, at) => [name, values[at]]));
+}
+
 function valuesOf({ name, type, label }: MetricRow, figure: Figure) {
   if (typeof figure === 'number') return [{ labels: {}, value: figure }];
-  if (type !== 'histogram') return Object.entries(figure).map(([of, value]) => ({ labels: { [label!]: of }, value }));
+  if (type !== 'histogram')
+    return Object.entries(figure).map(([of, value]) => ({ labels: labelsOf(label!, of), value }));
   const { buckets, sum, count } = figure as Distribution;
   return [
     ...[...buckets, ['+Inf', count]].map(([le, value]) => ({ metricName: `${name}_bucket`, labels: { le }, value })),

@@ -36,6 +36,13 @@ it('each alert passes its test, uses metrics that exist, and is explained', () =
   expect(metricTable.map(({ name }) => name)).toEqual(expect.arrayContaining([...new Set(used)]));
 });
 
+it("the recording rules for etcd's alerts pass their test, and use metrics that exist", () => {
+  execFileSync('promtool', ['test', 'rules', 'etcd-rules.test.yml'], { cwd: folder });
+  const used = read('deploy/monitoring/etcd-rules.yml').match(/distributed_\w+/g)!;
+  const names = new Set(used.map((name) => name.replace(/_bucket$/, '')));
+  expect(metricTable.map(({ name }) => name)).toEqual(expect.arrayContaining([...names]));
+});
+
 /** Starts Prometheus with the configuration in the docs, for these ports. Resolves with its own port. */
 async function startPrometheus(directory: string, targets: readonly number[]): Promise<number> {
   const config = /```yaml\n([\s\S]*?)```/.exec(page)![1]!;

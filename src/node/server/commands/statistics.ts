@@ -13,6 +13,7 @@ interface Dependencies {
   readonly caches: Application['caches'];
   readonly connections: Connections;
   readonly env: Env;
+  readonly etcd: Application['etcd'];
   readonly executor: Executor;
   readonly replica: ReplicaApi;
 }
@@ -30,10 +31,10 @@ interface Counters {
 
 const sumOf = (counts: Counts): number => Object.values(counts).reduce((sum, count) => sum + count, 0);
 
-function countersOf({ replica: { store, meters }, connections, caches }: Dependencies): Counters {
+function countersOf({ replica: { store, meters }, connections, caches, etcd }: Dependencies): Counters {
   // `commandStats` is defined, because only the Wasm kernel passes INFO to the node.
   const commandStats = store.commandStats!();
-  const { invalid: _, ...commands } = commandStats.commands;
+  const { invalid: _, ...commands } = { ...commandStats.commands, ...etcd?.figures.commands };
   const errors = { ...commandStats.errorCodes };
   for (const [code, count] of meters.errorCodes) errors[code] = (errors[code] ?? 0) + count;
   const stats = {
@@ -68,10 +69,8 @@ export class Statistics {
 
   /** To be called every second. */
   tick(now: number): void {
-    const {
-      usedBytes,
-      counters: { parsed },
-    } = this.#node.replica.store.stats();
+    const { usedBytes, counters } = this.#node.replica.store.stats();
+    const parsed = counters.parsed + sumOf(this.#node.etcd?.figures.commands ?? {});
     this.updatePeak(usedBytes);
     this.commandsPerSecond = Math.round((1_000 * (parsed - this.#sample.parsed)) / Math.max(1, now - this.#sample.at));
     this.#sample = { at: now, parsed };

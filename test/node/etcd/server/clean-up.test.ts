@@ -8,7 +8,7 @@ it('gives the places of watchers that have ended to new ones', async () => {
   const { cluster, watch } = await scene();
   const requests = Array(1_000).fill({ key: 'h/'.padEnd(16_000, 'k') });
   (await watch(...requests)).stream.close();
-  await cluster.until(() => servicesOf(cluster.node(2))!.watchers === 0);
+  await cluster.until(() => servicesOf(cluster.node(2))!.figures.watchers === 0);
   const { responses } = await watch(...requests);
   expect(responses.filter(({ canceled }) => canceled)).toHaveLength(0);
 });

@@ -45,7 +45,7 @@ it('leaves no key and no watcher of a waiter that disconnects, and grants nothin
   await call('Lock', { name: 'h/q', lease: 10 });
   const [leaving, expiring] = [await begin('Lock', { lease: 11 }), await begin('Lock', { lease: 12 })];
   const services = servicesOf(cluster.node(2))!;
-  expect([services.watchers, services.load.calls]).toEqual([2, 2]);
+  expect([services.figures.watchers, services.load.calls]).toEqual([2, 2]);
   leaving.stream.close();
   await cluster.sleep(200);
   expect(await keys()).toEqual(['h/q/a', 'h/q/c']);
@@ -53,7 +53,7 @@ it('leaves no key and no watcher of a waiter that disconnects, and grants nothin
   await call('Unlock', { key: 'h/q/a' });
   await cluster.sleep(200);
   expect([expiring.responses, expiring.ends]).toEqual([[], [{ code: 2, text: 'mutex: session is expired' }]]);
-  expect([services.watchers, services.load.calls]).toEqual([0, 0]);
+  expect([services.figures.watchers, services.load.calls]).toEqual([0, 0]);
 });
 
 it('keeps a waiter through an outage of a minute', async () => {

@@ -122,9 +122,9 @@ it('reads the store no more often for a write among 10,000 watchers of other key
   const alone = await listingsOfWrites();
   const others = await watch(...numbered(10_000, 'h/w').map((key) => ({ key: `${key}/`, range_end: `${key}0` })));
   expect(await listingsOfWrites()).toBeLessThan(alone + 10);
-  expect(nodeOf(2).etcd!.watchers).toBe(10_001);
+  expect(nodeOf(2).etcd!.figures.watchers).toBe(10_001);
   others.stream.close();
-  await cluster.until(() => nodeOf(2).etcd!.watchers === 1 && pooledBytes() === 0);
+  await cluster.until(() => nodeOf(2).etcd!.figures.watchers === 1 && pooledBytes() === 0);
 });
 
 it('lets a watcher of a quiet prefix catch up without reading the changes of others', async () => {
