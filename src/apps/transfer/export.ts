@@ -22,7 +22,7 @@ import { isLiveKey, recordsIn, type StoredRecord } from '../../core/replica/back
 import { settingsIn } from '../../core/replica/settings.js';
 import { Kind, ValueType } from '../../core/store/collections.js';
 import { isNodeInterpreted, SETTINGS_KEY } from '../../core/store/config.js';
-import { attachedIn, attachmentMark } from '../../core/store/history.js';
+import { historyMark, KEY_HEAD_BYTES, marksLease } from '../../core/store/history.js';
 import { SnapshotEntry } from '../../core/store/snapshot.js';
 import { stringAt } from '../../execution/commands/collections/large-strings.js';
 import { expiredCount, pendingCount } from '../../execution/commands/fields/deadlines.js';
@@ -48,7 +48,8 @@ import { interruptible, pluralize, print, withProgress } from './streams.js';
 const maxDateMs = 8.64e15;
 const printBatchBytes = 64 * 1024;
 const positionKey = Buffer.from(POSITION_KEY);
-const attachmentPrefix = Buffer.from(attachmentMark, 'latin1');
+const isOfCounters = (key: Buffer): boolean =>
+  key[KEY_HEAD_BYTES - 1] === 's'.charCodeAt(0) && key.toString('latin1', 0, historyMark.length) === historyMark;
 
 /** The download from a node, or a stored backup. */
 export interface ExportSource extends Backup {
@@ -165,8 +166,8 @@ export class Exporter {
         this.#lockKeys.add(versionOf(key.toString('latin1'), record));
         continue;
       }
-      if (mayHaveLeases && key.subarray(0, attachmentPrefix.length).equals(attachmentPrefix))
-        this.#lockKeys.add(versionOf(attachedIn(key.toString('latin1')), record));
+      if (mayHaveLeases && isOfCounters(key) && marksLease(value.toString('latin1')))
+        this.#lockKeys.add(versionOf(key.toString('latin1', KEY_HEAD_BYTES), record));
       const keyInfo = this.#matchFilter(key, deadline);
       const isAmbiguous = this.#hasDatabases === undefined && hasDatabaseMark(startOf(key));
       if (!keyInfo && !isAmbiguous) continue;
@@ -190,7 +191,7 @@ export class Exporter {
     return text;
   }
 
-  /** A key is leased while its owner key or its attachment has the same revision and deadline. */
+  /** A key is leased while its owner key, or the mark in its history, has the same revision and deadline. */
   #isLeased(storedKey: Buffer, key: Buffer, record: StoredRecord): boolean {
     if (this.#lockKeys.size === 0) return false;
     if (this.#lockKeys.has(versionOf(storedKey.toString('latin1'), record))) return true;

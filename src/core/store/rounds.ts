@@ -489,7 +489,7 @@ export function isWellFormed(record: Uint8Array, version = HISTORY_VERSION): boo
 
 /** The bytes that a request's encoded effects add to `RoundWriter.bytes`, or undefined if they are malformed. */
 export function requestBytes(effects: Uint8Array): number | undefined {
-  const keptBytes = (effects[1] ?? 0) & EffectFlag.first ? keptBytesOf(effects, LARGE_VERSION, false) : undefined;
+  const keptBytes = (effects[1] ?? 0) & EffectFlag.first ? keptBytesOf(effects, HISTORY_VERSION, false) : undefined;
   return keptBytes === undefined ? undefined : effects.length + keptBytes;
 }
 

@@ -5,10 +5,13 @@
  */
 
 import { typeName } from '../../core/store/collections.js';
+import { attachedIn, attachmentMark } from '../../core/store/history.js';
+import { endOf } from '../../shared/base/prefix.js';
 import { DATABASE_COUNT } from '../../shared/protocol/databases.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
 import { databaseOutOfRange, type Family, parseDatabase } from './arguments.js';
+import { checkMovable } from './keys.js';
 import type { Keyspace } from './keyspace.js';
 import { commitRemedy } from './limits.js';
 import { compileGlob, type Glob, type Meter } from './listing/glob.js';
@@ -146,6 +149,9 @@ function swap(keyspace: Keyspace, args: readonly string[]): Reply {
   const [first, second] = numbers;
   if (typeof first !== 'number' || typeof second !== 'number') return databaseOutOfRange;
   if (first === second) return ok;
+  if (first * second === 0 && keyspace.limits.history.length > 0)
+    for (const one of keyspace.storedKeys(attachmentMark, endOf(attachmentMark), 16))
+      checkMovable(keyspace, attachedIn(one));
   const movedTotals = { bytes: 0 };
   const [putFirst, putSecond] = [first, second].map((one) =>
     keyspace.within(one, () => takeAll(keyspace, movedTotals)),

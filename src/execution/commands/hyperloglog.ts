@@ -161,7 +161,7 @@ function storeScratch(keyspace: Keyspace, key: string, sparseEnd: number | undef
   bytes.write(oldItem ? sliceOf(keyspace, oldItem, 0, headerBytes) : emptySparse, 0, headerBytes, 'latin1');
   bytes[4] = sparseEnd === undefined ? 0 : 1;
   bytes[15]! |= 0x80;
-  putString(keyspace, key, bytes.toString('latin1', 0, sparseEnd), oldItem?.deadline ?? 0);
+  putString(keyspace, key, bytes.toString('latin1', 0, sparseEnd));
   keyspace.notify('$', 'pfadd', key);
 }
 

@@ -10,6 +10,8 @@ import {
   timeUnits,
 } from './arguments.js';
 import { copyOf } from './collections/collection.js';
+import { hasEtcdLease } from './history/leased.js';
+import { shownKey } from './history/scope.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, ok, type Reply, Status } from './replies/reply.js';
 
@@ -91,12 +93,20 @@ function persist(keyspace: Keyspace, [, key]: readonly string[]): Reply {
 
 // Names
 
+/** Throws for a key whose new name or copy would never expire. */
+export function checkMovable(keyspace: Keyspace, storedKey: string): void {
+  if (!hasEtcdLease(keyspace, storedKey)) return;
+  const cause = `${shownKey(storedKey)} belongs to a lease of etcd's API, which cannot follow it to another key`;
+  throw new Failure(`ERR ${cause}; put the new key with that lease, or detach this one with SET`);
+}
+
 function rename(onlyIfAbsent: boolean): Command {
   return (keyspace, [, from, to]) => {
     const item = keyspace.get(from!);
     if (!item) return new Failure('ERR no such key');
     if (onlyIfAbsent && keyspace.get(to!)) return 0;
     if (from !== to) {
+      checkMovable(keyspace, keyspace.storedKey(from!));
       keyspace.put(to!, item.value, item.deadline, item.type);
       keyspace.delete(from!);
       keyspace.notify('g', 'rename_from', from!);
@@ -114,6 +124,7 @@ function move(keyspace: Keyspace, [, key, index]: readonly string[]): Reply {
   if (targetDatabase === keyspace.database) return sameObjectError;
   const item = keyspace.get(key!);
   if (!item || keyspace.within(targetDatabase, () => keyspace.get(key!))) return 0;
+  checkMovable(keyspace, keyspace.storedKey(key!));
   keyspace.within(targetDatabase, () => keyspace.put(key!, item.value, item.deadline, item.type));
   keyspace.delete(key!);
   keyspace.notify('g', 'move_from', key!);
@@ -136,6 +147,7 @@ function copy(keyspace: Keyspace, [, from, to, ...options]: readonly string[]): 
   if (from === to && targetDatabase === keyspace.database) return sameObjectError;
   const item = keyspace.get(from!);
   if (!item || (!replaces && keyspace.within(targetDatabase, () => keyspace.get(to!)))) return 0;
+  checkMovable(keyspace, keyspace.storedKey(from!));
   const value = item.type === ValueType.string ? item.value : copyOf(keyspace, item.value);
   keyspace.within(targetDatabase, () => keyspace.put(to!, value, item.deadline, item.type));
   keyspace.within(targetDatabase, () => keyspace.notify('g', 'copy_to', to!));

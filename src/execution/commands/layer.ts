@@ -16,7 +16,7 @@ export interface Item {
   readonly deadline: number;
   /** The same for two keys only if one request has written both. Negative while that request is in the buffer. */
   readonly revision?: number;
-  /** Whether the write in the buffer attaches the key to a lease of etcd's API. */
+  /** Whether the write in the buffer attaches the key to a lease of etcd's API, or keeps it there. */
   readonly isLeased?: boolean;
   /** A rope with the same bytes as `value`, created on the first edit (collections/large-strings.ts). */
   rope?: Rope | undefined;

@@ -33,19 +33,13 @@ const lengthAt = (keyspace: Keyspace, key: string): number => viewOf(keyspace, k
 export const hasValue = (keyspace: Keyspace, key: string, value: string): boolean =>
   lengthAt(keyspace, key) === value.length && valueAt(keyspace, key) === value;
 
-/** Changes the value of a key and keeps its deadline. */
-function rewrite(keyspace: Keyspace, key: string, value: string): void {
-  putString(keyspace, key, value, keyspace.get(key)?.deadline ?? 0);
-}
-
 /** Sets a key and emits its events. An undefined `deadline` keeps the current one. */
 function assign(keyspace: Keyspace, key: string, value: string, deadline: number | undefined, isMsetex = false): void {
   if (deadline !== undefined && deadline < 0) {
     deleteKey(keyspace, key);
     return;
   }
-  if (deadline === undefined) rewrite(keyspace, key, value);
-  else putString(keyspace, key, value, deadline);
+  putString(keyspace, key, value, deadline);
   // Redis emits `expire` before `set` for MSETEX, and after it for the other commands.
   if (deadline && isMsetex) keyspace.notify('g', 'expire', key);
   keyspace.notify('$', 'set', key);
@@ -216,7 +210,7 @@ function increment(sign: 1 | -1): Command {
     const areSmallIntegers = typeof oldValue === 'number' && typeof amount === 'number';
     const sum = areSmallIntegers ? oldValue + sign * amount : BigInt(oldValue) + BigInt(sign) * BigInt(amount);
     if (typeof sum === 'bigint' && BigInt.asIntN(64, sum) !== sum) return overflow;
-    keyspace.put(args[1]!, String(sum), item?.deadline ?? 0);
+    keyspace.put(args[1]!, String(sum));
     keyspace.notify('$', 'incrby', args[1]!);
     return sum;
   };
@@ -230,7 +224,7 @@ function incrByFloat(keyspace: Keyspace, [, key, amount]: readonly string[]): Re
   const sum = isFiniteNumber(oldValue) && isFiniteNumber(number) ? add(oldValue, number) : undefined;
   if (!sum || !isFiniteNumber(sum)) return new Failure('ERR increment would produce NaN or Infinity');
   const text = format(sum);
-  rewrite(keyspace, key!, text);
+  putString(keyspace, key!, text);
   keyspace.notify('$', 'incrbyfloat', key!);
   return text;
 }

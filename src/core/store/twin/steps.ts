@@ -70,12 +70,14 @@ interface NewValue {
   readonly carried: number;
 }
 
+/** `keepsTtl` is set in a new state: whether all steps so far have kept the TTL of the stored key. */
+type State = LiveRecord & { readonly keepsTtl?: boolean };
 /** A step's effect on its key: a new state, removal (`delete`), or no change (`none`). */
-type Change = LiveRecord | 'delete' | 'none' | Failure;
+type Change = State | 'delete' | 'none' | Failure;
 
 export class Steps {
   /** The new states of the keys that the command writes or deletes (undefined). */
-  readonly states = new Map<string, LiveRecord | undefined>();
+  readonly states = new Map<string, State | undefined>();
   /** The outcome of each step as a line. */
   readonly lines: string[] = [];
   /** The command deletes all keys and pages before it writes `states`. */
@@ -187,7 +189,7 @@ export class Steps {
   }
 
   /** The live state of a key, with the effects of the command's earlier steps. */
-  private current(key: string): LiveRecord | undefined {
+  private current(key: string): State | undefined {
     return this.states.has(key) || this.wipes ? this.states.get(key) : this.table.current(key);
   }
 
@@ -239,7 +241,7 @@ export class Steps {
     return BigInt(deadline) + BigInt(this.wallMs - this.table.time);
   }
 
-  private changeOf(step: Step, record: LiveRecord | undefined): Change {
+  private changeOf(step: Step, record: State | undefined): Change {
     if (step.effect === Effect.delete) return record === undefined ? 'none' : 'delete';
     if (keepsValue(step) && (record === undefined || keepsDeadline(step, record))) return 'none';
     const fresh = this.newValue(step, record);
@@ -250,7 +252,9 @@ export class Steps {
     if (this.tooManyBytes) return 'none';
     if (step.effect !== Effect.stamp || deadline === 0) this.writesOnlyLocks = false;
     const type = keepsValue(step) ? record!.type : 0;
-    return { type, value: fresh.build(), revision: this.table.revision + 1, deadline };
+    const isKept = step.deadlineEffect === DeadlineEffect.keep || step.deadlineEffect === DeadlineEffect.firstTtl;
+    const keepsTtl = isKept && record !== undefined && record.keepsTtl !== false;
+    return { type, value: fresh.build(), revision: this.table.revision + 1, deadline, keepsTtl };
   }
 
   private carry(bytes: number): void {

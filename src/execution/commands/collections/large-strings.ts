@@ -95,8 +95,8 @@ const staysInline = (keyspace: Keyspace, key: string, length: number): boolean =
   length <= Math.max(keyspace.limits.inlineBytes, maxIntegerBytes) ||
   (length <= MAX_KEPT_BYTES && declarationOf(keyspace.limits.history, keyspace.storedKey(key)) !== undefined);
 
-/** Stores a string under a key, replacing any existing value. */
-export function putString(keyspace: Keyspace, key: string, text: string, deadline: number): void {
+/** Stores a string under a key, replacing any existing value. Without a deadline, the key keeps its own. */
+export function putString(keyspace: Keyspace, key: string, text: string, deadline?: number): void {
   if (staysInline(keyspace, key, text.length)) keyspace.put(key, text, deadline);
   else keyspace.put(key, newHead(keyspace, text), deadline, ValueType.largeString);
 }
@@ -111,16 +111,15 @@ function newHead(keyspace: Keyspace, text: string): string {
 /** Overwrites part of a key's string, zero-padding if `at` is past its end. The key keeps its deadline. */
 export function spliceString(keyspace: Keyspace, key: string, at: number, bytes: string): void {
   const item = keyspace.string(key);
-  const deadline = item?.deadline ?? 0;
   const old = isLarge(item) ? undefined : (item?.value ?? '');
   if (old !== undefined && staysInline(keyspace, key, Math.max(old.length, at + bytes.length))) {
     const rope = splicedInline(item, at, bytes);
-    keyspace.put(key, rope.text, deadline, ValueType.string, rope);
+    keyspace.put(key, rope.text, undefined, ValueType.string, rope);
     return;
   }
   const contents = new Contents(keyspace, old === undefined ? item!.value : newHead(keyspace, old));
   new Sequence(contents.pages, 0).splice(at, bytes);
-  keyspace.put(key, contents.flush(), deadline, ValueType.largeString);
+  keyspace.put(key, contents.flush(), undefined, ValueType.largeString);
 }
 
 /** Splices an inline string. The old item keeps its rope, so the round can diff the values without comparing bytes. */

@@ -40,7 +40,7 @@ const conditions: Record<string, Clause<boolean>> = {
 
 /** Without a deadline, the key keeps its own. */
 const setting = (keyspace: Keyspace, key: string, value: string, deadline?: number) => () => {
-  keyspace.put(key, value, deadline ?? keyspace.get(key)?.deadline ?? 0);
+  keyspace.put(key, value, deadline);
   keyspace.notify('$', 'set', key);
 };
 

@@ -3,7 +3,8 @@
  * interprets. They cannot be TTLs, because a renewal must change no key's revision.
  *
  * Invariants:
- * - A key belongs to a lease while it has the revision of its attachment. So any other write detaches it.
+ * - A key belongs to a lease while it has the revision of its attachment, or later writes have all kept its TTL
+ *   (../history/leased.ts). Any other write detaches it, and leaves an attachment that is out of date.
  * - A lease lives until the leader ends it, whatever its deadline. So no client sees it expire and come back.
  * - All keys of a lease are deleted in one revision. A lease that has ended gets no further keys.
  */
@@ -87,8 +88,13 @@ export const extend = ({ id, seconds, listedAt }: Lease, deadline: number): Writ
   ...listed(id, seconds, deadline),
 ];
 
-export const isAttached = (view: Past, attachment: string): boolean =>
-  view.record(attachedIn(attachment))?.revision === view.record(attachment)!.revision;
+export function isAttached(view: Past, attachment: string): boolean {
+  const key = attachedIn(attachment);
+  if (view.record(key)?.revision === view.record(attachment)!.revision) return true;
+  const reader = view.readerOf(key);
+  const state = reader && view.state(key, reader);
+  return !!state && attachmentKey(view.leaseOf(key, reader, state), key) === attachment;
+}
 
 /** Whether the user may write the first `maxKeys` keys of a lease. By default, these are enough to show its owner. */
 export function mayWriteKeys(view: Past, id: string, permissions: Allowed, maxKeys = 100): boolean {

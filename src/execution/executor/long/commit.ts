@@ -50,7 +50,7 @@ export class DelayedKeyspace extends Keyspace {
     return this.#ttlDeadlines.has(deadline);
   }
 
-  override put(key: string, value: string, deadline: number, type?: ValueType): void {
+  override put(key: string, value: string, deadline?: number, type?: ValueType): void {
     super.put(key, value, deadline, type);
     this.#noteWrite(key);
   }

@@ -37,10 +37,9 @@ export class KernelWrites {
     const keyspace = this.#keyspace;
     inDatabaseOfKey(keyspace, storedKey, (key) => {
       this.#willWrite(key);
-      const keptDeadline = flags & OpFlag.keep ? (keyspace.get(key)?.deadline ?? 0) : 0;
-      const deadline = flags & OpFlag.ttl ? keyspace.deadlineIn(ttlMs) : keptDeadline;
+      const deadline = flags & OpFlag.ttl ? keyspace.deadlineIn(ttlMs) : flags & OpFlag.keep ? undefined : 0;
       if (code === Op.del) keyspace.delete(key);
-      else if (flags & OpFlag.keepType) keyspace.expire(key, deadline);
+      else if (flags & OpFlag.keepType) keyspace.expire(key, deadline ?? keyspace.get(key)?.deadline ?? 0);
       else keyspace.put(key, data, deadline);
     });
   }

@@ -144,7 +144,7 @@ export class TransactionRunner {
     const record = this.recordAtBegin(transaction, key);
     if (record === undefined) return undefined;
     const { type, value, deadline } = record;
-    return { type, value, expiry: deadline === 0 ? undefined : { keeps: true, ms: deadline } };
+    return { type, value, expiry: { keeps: true, ms: deadline } };
   }
 
   /** Returns a key's state as the transaction sees it, with a large string resolved to its bytes. */
@@ -205,7 +205,7 @@ export class TransactionRunner {
 
   private planPersist(transaction: Transaction, key: string): Plan {
     const state = this.state(transaction, key);
-    if (state?.expiry === undefined) return { line: '(integer) 0' };
+    if (!state?.expiry?.ms) return { line: '(integer) 0' };
     return { line: '(integer) 1', writes: new Map([[key, { ...state, expiry: undefined }]]) };
   }
 
