@@ -439,7 +439,33 @@ describe('LEASE', () => {
     expect(await ask(lease(a), lease(b, ' NX'), lease(b, ' XX'), lease(b))).toEqual(['OK', null, null, 'OK']);
     const late = await ask(`RENEW ${a} 9000 k`, lease(a, ' NX'), `RELEASE ${a} k`, 'GET k');
     expect(late).toEqual([0, null, 0, 'up']);
-    expect(await ask(`RELEASE ${b} k`, 'DBSIZE', lease(a, ' XX'), lease(a, ' NX'))).toEqual([1, 0, null, 'OK']);
+    expect(await ask(`RELEASE ${b} k`, 'DBSIZE', lease(c, ' XX'), lease(c, ' NX'))).toEqual([1, 0, null, 'OK']);
+  });
+
+  it.each([
+    'leader',
+    'follower',
+  ] as const)('spares its successor if a paused %s delays it beyond its RELEASE', async (role) => {
+    const { ask, begin, cluster, ...nodes } = await scene();
+    const paused = nodes[role];
+    const other = cluster.nodes.find((node) => node !== paused)!;
+    paused.host.pause();
+    const late = await begin(lease(a), paused);
+    await cluster.sleep(3_000);
+    const replies = [];
+    for (const line of [lease(a), `RELEASE ${a} k`, `LEASE k successor ${b} 9000`])
+      replies.push(await cluster.ask(other, line));
+    expect(replies).toEqual(['OK', '(integer) 1', 'OK']);
+    paused.host.resume();
+    await cluster.until(() => late.isSettled);
+    expect(await ask('GET k', `RENEW ${b} 9000 k`)).toEqual(['successor', 1]);
+    expect(late.value).toMatch(/released that lease already; choose a new id/);
+  });
+
+  it('does not block a free key after its RELEASE, and its id may still take other keys', async () => {
+    const { ask } = await scene();
+    const replies = await ask(`RELEASE ${a} k`, lease(a, ' NX'), lease(b, ' NX'), `LEASE other up ${a} 9000`);
+    expect(replies).toEqual([0, expect.stringMatching(/released that lease already/), 'OK', 'OK']);
   });
 
   it('changes its value and keeps a TTL, and only that change is an event', async () => {

@@ -18,7 +18,11 @@ export const placeReply = ({ token, key, value }: Place): Reply => [token, key, 
 const textOf = ({ value }: Place): string =>
   value.startsWith(holderMark, stampDigits) ? '' : value.slice(stampDigits);
 
-const releasedError = new Failure('ERR this id has released that lock already; choose a new id for each acquisition');
+/** A command that arrives after its own RELEASE has no owner who would use or release what it takes. */
+function refuseIfReleased(keyspace: Keyspace, id: string, name: string, kind: 'lock' | 'lease'): void {
+  if (keyspace.locks?.releases.has(keyspace.database, id, name))
+    throw new Failure(`ERR this id has released that ${kind} already; choose a new id for each acquisition`);
+}
 
 /** Calls `change` for the keys of the id's places and leases. Returns the number of names that have either. */
 function changeOwned(keyspace: Keyspace, id: string, names: readonly string[], change: (key: string) => void): number {
@@ -46,7 +50,7 @@ export const lockCommands: Family = {
     const deadline = keyspace.deadlineIn(ttlMs);
     const queue = new LockQueue(keyspace, name);
     const known = queue.placeOf(id);
-    if (!known && keyspace.locks?.releases.has(keyspace.database, id, name)) throw releasedError;
+    if (!known) refuseIfReleased(keyspace, id, name, 'lock');
     const waits = known ? !queue.holds(known, permits) : !queue.admits(permits);
     if (waits && !known && waitMs === undefined) return null;
     if (known) for (const key of queue.keysOf(id, known)) keyspace.expire(key, deadline);
@@ -61,6 +65,7 @@ export const lockCommands: Family = {
     if (NX !== undefined && XX !== undefined) throw invalid('LEASE takes NX or XX, not both');
     const isOwn = isLeased(keyspace, key, id);
     if (!isOwn && (XX !== undefined || (NX !== undefined && keyspace.has(key)))) return null;
+    if (!isOwn) refuseIfReleased(keyspace, id, key, 'lease');
     if (!isOwn || keyspace.get(key)!.value !== value) keyspace.notify('$', 'set', key);
     keyspace.put(key, value, keyspace.deadlineIn(ttlMs));
     keyspace.put(ownerKey(key), id, keyspace.deadlineIn(ttlMs));

@@ -23,8 +23,9 @@ const labelOf = (database: number, id: string, name: string): string =>
   `${database} ${id} ${name.length > 64 ? sha1(name) : name}`;
 
 /**
- * The latest releases that this node has run as the leader. An ACQUIRE that its client has given up on may wait in a
- * stalled node, and arrive after the RELEASE. Nobody would release that lock again.
+ * The latest releases that this node has run as the leader. An ACQUIRE or a LEASE that its client has given up on may
+ * wait in a stalled node, and arrive after the RELEASE. Nobody would release that lock again, and that lease would take
+ * the key from its successor.
  */
 export class Releases {
   #newer = new Set<string>();
