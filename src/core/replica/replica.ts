@@ -486,7 +486,7 @@ export class Replica implements ReplicaCore {
     if (message.type !== 'append') {
       raft.step(message);
       if (message.type !== 'heartbeat' || message.from !== raft.leader) return;
-      this.consensus.logTime.recordLeaderContact();
+      this.consensus.logTime.recordLeaderContact(raft.commit);
       if (message.round !== 0) this.meters.askedRounds++;
       return;
     }
@@ -546,7 +546,7 @@ export class Replica implements ReplicaCore {
     const delayMs = this.#ticker.deliverTicks(raft, now);
     this.meters.loopDelays.add(delayMs);
     this.slowMembers.recordTick(delayMs);
-    if (raft?.role === 'leader') this.consensus.logTime.recordLeaderContact();
+    if (raft?.role === 'leader') this.consensus.logTime.recordLeaderContact(raft.commit);
     this.snapshots.tick(now);
     this.workClock.recordHeartbeat(now);
     if (this.#settleInline()) return;

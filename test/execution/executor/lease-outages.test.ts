@@ -69,6 +69,36 @@ it.each(cases)('no registration vanishes through a $name of $size nodes, and a d
   cluster.assertHealthy();
 });
 
+const restarts = [500, 7_000, 15_000, 19_500].flatMap((afterMs) =>
+  ['all nodes', 'the followers'].map((whose) => ({ afterMs, whose })),
+);
+
+it.each(restarts)('no registration expires if the leader restarts $afterMs ms into a disk stall of $whose', async ({
+  afterMs,
+  whose,
+}) => {
+  const { cluster, db, play, lease } = await started();
+  await play(db.history.add('services/'));
+  await play(Promise.all(Array.from({ length: 10 }, (_, n) => db.register(`services/${n}`, 'up'))));
+  await play(lease('services/dead', 10_000));
+  const leader = await cluster.leader();
+  await cluster.sleep(1_000);
+  for (const node of cluster.nodes) if (whose === 'all nodes' || node !== leader) node.disk.hold();
+  await cluster.sleep(afterMs);
+  await stopFor(cluster, 0, [leader]);
+  await cluster.sleep(20_000 - afterMs);
+  for (const { disk } of cluster.nodes) disk.letGo();
+  await cluster.sleep(15_000);
+  const expired = async () => {
+    const keys: string[] = [];
+    for (const key of [...Array(10).keys(), 'dead'])
+      for await (const { type } of db.history.versions(`services/${key}`)) if (type === 'expire') keys.push(`${key}`);
+    return keys;
+  };
+  expect(await play(expired())).toEqual(['dead']);
+  cluster.assertHealthy();
+});
+
 it('gives a lease the time that it had left, from 10 s to 10 minutes, in every database', async () => {
   const { cluster, db, play, lease } = await started(1);
   const other = cluster.db({ database: 15 });

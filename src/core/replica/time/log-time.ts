@@ -176,8 +176,12 @@ export class LogTime {
     return this.now(term) - this.#lastStamp;
   }
 
-  /** Records contact with a leader, which may be this node. Called with each heartbeat. */
-  recordLeaderContact(): void {
+  /**
+   * Records contact with a leader, which may be this node. Called with each heartbeat. A leader that cannot commit its
+   * log renews no lease (stalls.ts), so its heartbeats do not count, and its successor finds an outage.
+   */
+  recordLeaderContact(commit: number): void {
+    if (commit < this.#log.lastIndex()) return;
     const contact = this.#leaderContact;
     const now = this.#clock.monotonic();
     if (!this.#isLogUnchanged()) {

@@ -22,7 +22,7 @@ function setUp() {
   };
   const time = new LogTime({ monotonic: () => state.now, wall: () => 0 }, log, () => 0);
   const hears = (forMs: number) => {
-    for (let ms = 0; ms <= forMs; ms += 100, state.now += 100) time.recordLeaderContact();
+    for (let ms = 0; ms <= forMs; ms += 100, state.now += 100) time.recordLeaderContact(state.index);
   };
   return { state, time, hears };
 }
