@@ -9,6 +9,7 @@
 import { isUtf8 } from 'node:buffer';
 
 const QUOTE = 0x22;
+const SINGLE_QUOTE = 0x27;
 const BACKSLASH = 0x5c;
 const NEWLINE = 0x0a;
 const LETTER_N = 0x6e;
@@ -19,7 +20,7 @@ const ZERO = 0x30;
 export function encodeBytes(bytes: Uint8Array): Buffer {
   const { length } = bytes;
   let escapeCount = 0;
-  let isPlain = length > 0 && bytes[0] !== QUOTE;
+  let isPlain = length > 0 && bytes[0] !== QUOTE && bytes[0] !== SINGLE_QUOTE;
   for (let i = 0; i < length; i++) {
     const byte = bytes[i]!;
     if (mustEscape(byte)) escapeCount++;

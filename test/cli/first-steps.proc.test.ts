@@ -1,6 +1,6 @@
 /** What a newcomer tries at the prompt and in a script, against a real node. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { Connection } from '../../src/client/connection.js';
+import { Client } from '../../src/client/client.js';
 import { Cluster, hangMs, runProgram, until } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
@@ -90,14 +90,24 @@ it.each([
   ['a blank', ["RPUSH q 'two words'\n", trailer]],
   ['one word', [`RPUSH q first\r\nRPUSH q 'one'\r\n${trailer}`]],
   ['a long file', ["RPUSH q 'two words'\n".repeat(4_000)]],
+  ['a long file without blanks in its values', ["RPUSH q 'one'\n".repeat(10_000)]],
 ])('redis-cli --pipe stores nothing from inline commands with single quotes: %s', async (_, chunks) => {
-  expect(await sent(...chunks)).toMatch(/^-ERR protocol nothing was done.*printf/);
+  expect(await sent(...chunks)).toMatch(/^-ERR protocol .*nothing was done.*printf/);
   expect(await sent('LLEN q\n')).toBe('(integer) 0\n');
 });
 
-it('a client that sends single quotes as part of its words, as that of 0.13 does, gets its reply', async () => {
-  const connection = await Connection.open({ host: '127.0.0.1', port: cluster.node(1).port }, hangMs);
-  onTestFinished(() => connection.close());
-  expect(await connection.exchange(Buffer.from("RPUSH old 'two words'\n"), hangMs)).toEqual(['(integer) 2']);
-  expect(await sent("RPUSH old 'x'\nLRANGE old 0 -1\n")).toBe(`(integer) 3\n["'two","words'","'x'"]\n`);
+it('single quotes are refused however late they come in a file', async () => {
+  const replies = await sent(`${'EXISTS late\n'.repeat(10_000)}RPUSH late 'two words'\nRPUSH late 'one'\n${trailer}`);
+  expect(replies.match(/^ERR syntax single quotes do not group words/gm)).toHaveLength(2);
+  expect(await sent('LLEN late\n')).toBe('(integer) 0\n');
+});
+
+it('single quotes are data in double quotes, inside a word, alone, and after REPLIES RAW', async () => {
+  expect(await sent(`RPUSH data a"b "x 'y' z" it's 'tis\n`)).toBe('(integer) 4\n');
+  // The connect of 0.14 sends a Buffer like this.
+  expect(await sent("REPLIES RAW\nRPUSH data 'x'\n")).toBe('OK\n(integer) 5\n');
+  const client = await Client.connect(cluster.node(1).address);
+  onTestFinished(() => client.close());
+  await client.set('bytes', Buffer.from("'x'"));
+  expect(await sent('LRANGE data 0 -1\nGET bytes\n')).toBe(`["a\\"b","x 'y' z","it's","'tis","'x'"]\n"'x'"\n`);
 });

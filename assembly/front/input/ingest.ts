@@ -294,7 +294,7 @@ function startsWithBegin(p: usize, end: usize): bool {
 function parseLine(c: Connection, p: usize, end: usize): u32 {
   if (c.txn != null) touchTxn(openTxn(c));
   setCurrentCommand(0);
-  let error = inline.always(splitLine(p, end));
+  let error = inline.always(splitLine(c, p, end));
   if (error == 0 && argCount() == 0) error = Msg.EMPTY_LINE;
   const cause = error == 0 ? inline.always(runCommand(c)) : replyWith(c, error);
   if (cause == Cause.NONE) monitorCommand(c);

@@ -7,12 +7,14 @@
  *
  * The code reads lines 16 bytes at a time, so every buffer for lines has at least 16 readable bytes after its end.
  */
+import { Connection, Flag } from '../conn';
 import { copyWithSlack } from '../front';
 import { Msg } from '../messages';
 import { addArg, clearArgs, textSpace, textEnd } from '../input/arg-list';
 import { Err } from '../../apply/errors';
 
 const QUOTE: u32 = 34;
+const SINGLE_QUOTE: u32 = 39;
 const BACKSLASH: u32 = 92;
 
 /** Results of `quotedArg` up to this value are error numbers. No address is this low. */
@@ -56,15 +58,27 @@ function isBlank(byte: u32): bool {
   return byte == ascii(' ') || byte == ascii('\t');
 }
 
+/**
+ * Whether the single quote at `p` must be refused, because its author may expect it to group words, as in Redis' inline
+ * commands. Only a program that knows this protocol sends REPLIES RAW.
+ */
+function isAmbiguousQuote(c: Connection, p: usize, end: usize): bool {
+  if ((c.flags & Flag.RAW) != 0) return false;
+  while (++p < end) if (load<u8>(p) == SINGLE_QUOTE) return true;
+  return false;
+}
+
 /** Splits the line from `p` to `end`. Returns 0, or the error number for the first bad argument. */
-export function splitLine(p: usize, end: usize): u32 {
+export function splitLine(c: Connection, p: usize, end: usize): u32 {
   clearArgs();
   // Each iteration ends at a blank or at the end of the line.
   for (; p < end; p++) {
-    if (load<u8>(p) == QUOTE) {
+    const first: u32 = load<u8>(p);
+    if (first == QUOTE) {
       p = quotedArg(p + 1, end);
       if (p <= MAX_ERROR) return <u32>p;
     } else {
+      if (first == SINGLE_QUOTE && isAmbiguousQuote(c, p, end)) return Msg.SINGLE_QUOTES;
       const start = p;
       p = findBlank(p, end);
       if (p == start) continue;

@@ -514,6 +514,8 @@ export const messages = {
   notReached:
     'ERR compacted this cluster has only reached revision \x02; yours is from another one, so read the keys again and go on from their revision',
   atomicHeld: 'ERR syntax IFHELD must be the first clause of ATOMIC',
+  singleQuotes:
+    'ERR syntax single quotes do not group words; use double quotes, also around a word that begins with one',
 } as const;
 export type MessageName = keyof typeof messages;
 export const messageNames = Object.keys(messages) as MessageName[];

@@ -79,6 +79,12 @@ function wordTests(make: MakeHarness): void {
     );
   });
 
+  test.each(["SET a 'b'", "SET a 'b c'", "SET 'a' b", "SET a\t''"])('%s is refused for its single quotes', (line) => {
+    expect(echo(make, `${line}\nGET a\n`)).toBe(
+      'ERR syntax single quotes do not group words; use double quotes, also around a word that begins with one\n(nil)\n',
+    );
+  });
+
   test.each([
     'SET a "b"c',
     'SET "a"b c',

@@ -7,6 +7,7 @@ import type { Command, MessageName } from '../../../shared/protocol/commands.js'
 import { helpLines, lineCommands } from '../../../shared/protocol/line-commands.js';
 
 const QUOTE = 0x22;
+const SINGLE_QUOTE = 0x27;
 const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 
@@ -29,6 +30,7 @@ export function splitArgs(line: string, args: string[]): MessageName | undefined
       at = arg.end;
       if (at < end && !isBlank(line.charCodeAt(at))) return 'afterQuote';
     } else {
+      if (line.charCodeAt(at) === SINGLE_QUOTE && line.includes("'", at + 1)) return 'singleQuotes';
       const blankAt = hasTabs ? nextBlank(line, at) : line.indexOf(' ', at);
       args.push(line.slice(at, blankAt < 0 ? end : blankAt));
       if (blankAt < 0) return undefined;

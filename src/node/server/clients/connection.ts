@@ -25,8 +25,6 @@ export class Connection {
   /** The store's slot; -1 until the first bytes have shown the protocol, and after the connection has closed. */
   slot = -1;
   head: Uint8Array | undefined;
-  /** Set once `head` has waited for the trailer of `redis-cli --pipe`. */
-  trailerTimer: Timer | undefined;
   isSlotHeld = false;
   /** Bytes read since the store began to hold the slot. */
   readAheadBytes = 0;

@@ -5,7 +5,7 @@ import type { Client } from '../../../execution/executor/client.js';
 import { newClient } from '../../../execution/executor/client.js';
 import type { Socket } from '../../../shared/env/env.js';
 import { MULTIPLEX_LINE } from '../../../shared/protocol/connections/multiplex.js';
-import { PIPE_TRAILER, singleQuotedIn, sniff } from '../../../shared/protocol/connections/sniff.js';
+import { hasSingleQuotes, sniff } from '../../../shared/protocol/connections/sniff.js';
 import { respOnlyKernel } from '../../../shared/protocol/resp.js';
 import { identityOf } from '../users/gate.js';
 import { hostOf } from '../users/journal.js';
@@ -40,10 +40,11 @@ interface Dependencies extends ConnectionHost {
 
 const busyReply = 'ERR busy this node serves as many connections as it can; try another';
 const respBusyReply = '-ERR max number of clients reached\r';
-const inlineReply = `-ERR protocol nothing was done; send inline commands with: (printf '*0\\r\\n'; cat FILE) | redis-cli --pipe\r`;
-/** How long, and for how many bytes, first lines with single quotes wait for the trailer of `redis-cli --pipe`. */
-const trailerWaitMs = 500;
-const trailerWaitBytes = 65_536;
+const inlineReply =
+  '-ERR protocol single quotes do not group words, so nothing was done; use double quotes, ' +
+  `or send inline commands with: (printf '*0\\r\\n'; cat FILE) | redis-cli --pipe\r`;
+/** How much of a connection's first input is searched for single quotes. */
+const searchedBytes = 65_536;
 
 export class Opening {
   readonly #node: Dependencies;
@@ -85,21 +86,14 @@ export class Opening {
     else this.#beginLines(connection, head);
   }
 
-  /** Keeps the inline commands of `redis-cli --pipe` from storing their single quotes. Our own client sends none. */
+  /**
+   * The parser refuses each line with single quotes. But `redis-cli --pipe` can show an error only if it is the first
+   * reply and in RESP, so single quotes in the first input end the connection with such a one.
+   */
   #beginLines(connection: Connection, head: Buffer): void {
-    const isFull = head.length >= trailerWaitBytes;
-    const quoted = connection.trailerTimer && !isFull ? undefined : singleQuotedIn(head.toString('latin1'));
-    if (quoted?.length === 0) this.begin(connection, head, 'line');
-    // Where the trailer is out of reach, refuse only what would also have another number of arguments.
-    else if (head.includes(PIPE_TRAILER) || (isFull && quoted!.some((part) => part.includes(' '))))
+    if (hasSingleQuotes(head.toString('latin1', 0, searchedBytes)))
       this.#node.connections.closing.refuse(connection, inlineReply);
-    else if (isFull) this.begin(connection, head, 'line');
-    else {
-      connection.head = head;
-      const { env, replica } = this.#node;
-      const stopWaiting = () => connection.state === 'opening' && this.begin(connection, connection.head!, 'line');
-      connection.trailerTimer ??= env.timers.after(trailerWaitMs, () => replica.guardWith(stopWaiting, undefined));
-    }
+    else this.begin(connection, head, 'line');
   }
 
   /** Replaces a connection by the virtual ones on its socket. */

@@ -167,11 +167,11 @@ function classifyLongLine(method: string): DetectedProtocol {
 }
 
 /**
- * The parts in single quotes of these lines. They are words with quotes in the line protocol, and one word without
- * them in Redis' inline commands.
+ * Whether the first lines of a connection have a word in single quotes, which the line protocol refuses until
+ * REPLIES RAW (assembly/front/line/split.ts).
  */
-export const singleQuotedIn = (lines: string): string[] =>
-  Array.from(lines.matchAll(/"(?:[^"\\\n]|\\.)*"?|[ \t]('[^'\n]*')(?=\s)/g), (found) => found[1] ?? []).flat();
-
-/** `redis-cli --pipe` sends this after its input. Nothing earlier tells it from a client of the line protocol. */
-export const PIPE_TRAILER = '\r\n*2\r\n$4\r\nECHO\r\n';
+export function hasSingleQuotes(lines: string): boolean {
+  for (const [word, quoted] of lines.matchAll(/^REPLIES RAW\b|"(?:[^"\\\n]|\\.)*"?|('[^'\n]*')|[^ \t\n]+/gims))
+    if (quoted || word.toUpperCase() === 'REPLIES RAW') return quoted !== undefined;
+  return false;
+}
