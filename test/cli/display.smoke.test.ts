@@ -139,10 +139,20 @@ it('HELP lists each command in exactly one family, and no family name shadows a 
     .join('\n')
     .split('\n\n')[0]!
     .match(/\b[A-Z][A-Z_-]*\b/g)!;
-  expect(listed.toSorted()).toEqual([...names, 'SUBSCRIBE', 'PSUBSCRIBE', 'MONITOR'].toSorted());
+  expect(listed.toSorted()).toEqual([...names, 'SUBSCRIBE', 'PSUBSCRIBE', 'LEADER', 'MONITOR'].toSorted());
   expect(familyNames.filter((family) => names.includes(family.toUpperCase()))).toEqual([]);
   for (const words of [[], ...familyNames.map((family) => [family])])
     expect(localHelp(words, view(40))!.filter((line) => line.length > 40)).toEqual([]);
+});
+
+it('HELP says what each command that Redis lacks replies', () => {
+  const own = lineCommands.filter(({ name, summary }) => name !== 'HISTORY' && summary.includes('no such command'));
+  expect(own.length).toBeGreaterThan(0);
+  for (const { name } of own) {
+    const text = localHelp([name], view(80))?.join(' ');
+    expect(text).toMatch(new RegExp(`^${name} .* Replies: `));
+    expect(text).not.toContain('Redis');
+  }
 });
 
 const keyList = (length: number): string => JSON.stringify(Array.from({ length }, (_, n) => `k${n}`));

@@ -326,11 +326,12 @@ it('a history of all keys has exceptions and a kind, and a secret is erased alth
 });
 
 it('the prompt completes and hints the forms of HISTORY', () => {
-  expect(complete('history ')[1]).toMatchObject({ choices: { length: 8 } });
+  expect(complete('history ')[1]).toMatchObject({ choices: { length: 15 } });
   expect(complete('history di')[1]).toMatchObject({ choices: ['diff '] });
   expect(complete('HISTORY KEY K')).toEqual(['K', 'key']);
   expect(complete('HISTORY DIFF a b 5 U')[1]).toMatchObject({ choices: ['UNTIL '] });
   expect(complete('REVERT a b 5 I')[1]).toMatchObject({ choices: ['IFUNCHANGED '] });
+  expect(hint('history diff a ')).toBe('when [when]');
   expect(hint('history changes a ')).toBe('to revision [KEY last] [LIMIT n]');
 });
 

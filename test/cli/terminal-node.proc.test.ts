@@ -67,10 +67,12 @@ describe.each([80, 40] as const)('at %i columns', (columns) => {
     expect(await ask('GET json')).toEqual(['{', '  "a": [', '    1', '  ]', '}']);
     expect(await ask('HGETALL hash')).toEqual(['field  value', 'name   Ada']);
     expect((await ask('MEMBERS')).map((line) => line.trim().split(/ +/))).toEqual([
-      ['id', 'address', 'voter'],
-      ['1', address, 'true'],
+      ['id', 'address', 'role'],
+      ['1', address, 'leader'],
     ]);
-    expect((await ask('STATUS')).join('\n')).toMatch(/^id +1\nrole +leader\n.*\nmemory\n {2}logical +\d+\n/s);
+    expect((await ask('leader')).join(' ')).toMatch(`node 1 at ${address}, in term`);
+    expect((await ask('STATUS')).join('\n')).toMatch(/^leader +node 1 at .*\nmemory +\d.*\nSTATUS ALL shows/s);
+    expect((await ask('STATUS ALL')).join('\n')).toMatch(/^id +1\nrole +leader\n.*\nmemory\n {2}logical +\d+\n/s);
     expect((await ask('HELP')).join('\n')).toMatch(/^hashes\s+HSET /m);
     expect((await ask('KEYS *')).join(' ')).toBe(
       '(empty) (KEYS takes a prefix, not a pattern: KEYS alone lists all keys)',

@@ -1,6 +1,6 @@
 /** `history log` and `history diff`, which read all histories under a prefix. Each resolves with its exit code. */
 
-import { CliError, printNotice } from '../../apps/terminal/report.js';
+import { CliError } from '../../apps/terminal/report.js';
 import type { Core } from '../../client/core/core.js';
 import { logPages, type Part, partsOf } from '../../client/history/log.js';
 import {
@@ -13,6 +13,7 @@ import {
 } from '../../client/history/pages.js';
 import { quoteIfAmbiguous, textOf } from '../display/words.js';
 import { withCluster } from '../verbs/cluster.js';
+import { host } from '../verbs/host.js';
 import { paint, print, warnOfPattern } from '../verbs/output.js';
 import type { HistoryFlags } from './flags.js';
 import { entryText, refuseFuture, scopeText, stampCells, transitionJson, valueText } from './format.js';
@@ -25,7 +26,7 @@ async function readableParts(core: Core, prefix: string, since: Moment | undefin
   const selection = { database: core.database, prefix: Buffer.from(prefix), isOneKey: key };
   const { parts, denied } = await partsOf(core.read.bind(core), selection, since).catch(refuseFuture);
   for (const one of denied)
-    printNotice(`${nameOf(one)} is left out, because this user may not read all of it; name a longer prefix`);
+    host.notice(`${nameOf(one)} is left out, because this user may not read all of it; name a longer prefix`);
   return parts;
 }
 
@@ -37,7 +38,7 @@ function logLine(change: StoredChange): string {
 export function log(prefix: string, flags: HistoryFlags): Promise<number> {
   return withCluster(flags, async (core) => {
     const parts = await readableParts(core, prefix, flags.since, flags);
-    for (const part of parts) if (flags.since !== undefined && part.since === undefined) printNotice(beginningOf(part));
+    for (const part of parts) if (flags.since !== undefined && part.since === undefined) host.notice(beginningOf(part));
     let isEmpty = true;
     for await (const { changes } of logPages(core.read.bind(core), parts)) {
       const shown = changes.filter(({ author }) => flags.author === undefined || author?.toString() === flags.author);
@@ -49,7 +50,7 @@ export function log(prefix: string, flags: HistoryFlags): Promise<number> {
 }
 
 function finish(isEmpty: boolean, prefix: string): number {
-  if (isEmpty && process.stderr.isTTY) printNotice('no key has changed');
+  if (isEmpty && process.stderr.isTTY) host.notice('no key has changed');
   if (isEmpty) warnOfPattern(prefix);
   return 0;
 }

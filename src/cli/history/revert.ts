@@ -1,7 +1,7 @@
 /** `history revert`: shows the plan, asks, and runs exactly that plan. */
 
 import { noteCluster } from '../../apps/terminal/call.js';
-import { CliError, printNotice } from '../../apps/terminal/report.js';
+import { CliError } from '../../apps/terminal/report.js';
 import { pluralize } from '../../apps/transfer/streams.js';
 import { formatAddress } from '../../client/address.js';
 import type { Core } from '../../client/core/core.js';
@@ -20,9 +20,9 @@ import { RevertPlan, revertCommand } from '../../client/history/plan.js';
 import { tableKeyOf } from '../../client/tables/open.js';
 import { shellWord } from '../../shared/base/shell-word.js';
 import { type Consent, isUnkept, type RevertReason, revertReasons } from '../../shared/protocol/revert.js';
-import { isConfirmed } from '../confirm.js';
 import { quoted, textOf } from '../display/words.js';
 import { withCluster } from '../verbs/cluster.js';
+import { host } from '../verbs/host.js';
 import { jsonLine, print } from '../verbs/output.js';
 import type { HistoryFlags } from './flags.js';
 import { entryText, momentText, refuseFuture, transitionJson } from './format.js';
@@ -95,11 +95,11 @@ export function revert(operand: string, moment: Moment, flags: HistoryFlags): Pr
         2,
       );
     if (namesKey && set + deleted + skip > 1)
-      printNotice(`${quoted(operand)} is a prefix of other keys too; to revert only that key, pass --key`);
+      host.notice(`${quoted(operand)} is a prefix of other keys too; to revert only that key, pass --key`);
     for (const prefix of flags.key ? [] : await exceptionsUnder(core, operand))
-      printNotice(`the keys under ${quoted(textOf(prefix))} are not reverted, because this history leaves them out`);
+      host.notice(`the keys under ${quoted(textOf(prefix))} are not reverted, because this history leaves them out`);
     if (!plan.canUndo)
-      printNotice('this revert cannot be undone: the values that it replaces do not fit into the history');
+      host.notice('this revert cannot be undone: the values that it replaces do not fit into the history');
     const hasWork = set + deleted > 0 || flags.ifUnchanged !== undefined;
     if (hasWork && !flags.yes) {
       const drops = plan.drops.length > 0 ? `, drop the index ${plan.drops.map(quoted).join(' and ')}` : '';
@@ -108,7 +108,7 @@ export function revert(operand: string, moment: Moment, flags: HistoryFlags): Pr
       const approved = commandLine(operand, flags, since, consent, '--yes', '--if-unchanged', confirmed);
       if (!process.stdin.isTTY)
         throw new CliError(`this would restore ${what}; without a terminal, run: ${approved}`, 2);
-      if (!(await isConfirmed(`Restore ${what}?`))) return unchanged('you declined');
+      if (!(await host.confirm(`Restore ${what}?`))) return unchanged('you declined');
     }
     try {
       const reverted = hasWork ? Number(await core.write(revertCommand(range, since, plan.terms))) : 0;
@@ -117,7 +117,7 @@ export function revert(operand: string, moment: Moment, flags: HistoryFlags): Pr
         flags.json ? jsonLine({ reverted }) : `reverted ${pluralize(reverted, 'key')} to revision ${since}${left}\n`,
       );
       if (reverted > 0 && plan.canUndo)
-        printNotice(`to undo this: ${commandLine(operand, flags, plan.until!, plan.undoConsent)}`);
+        host.notice(`to undo this: ${commandLine(operand, flags, plan.until!, plan.undoConsent)}`);
       return 0;
     } catch (error) {
       if (!hasCode(error, 'conflict')) throw error;
@@ -129,6 +129,6 @@ export function revert(operand: string, moment: Moment, flags: HistoryFlags): Pr
 }
 
 function unchanged(reason: string): number {
-  printNotice(`nothing was reverted, because ${reason}`);
+  host.notice(`nothing was reverted, because ${reason}`);
   return 1;
 }

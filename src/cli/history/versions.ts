@@ -1,6 +1,6 @@
 /** `history show`, and the reads of `get` and `list` with `--as-of`. */
 
-import { CliError, printNotice } from '../../apps/terminal/report.js';
+import { CliError } from '../../apps/terminal/report.js';
 import type { Core } from '../../client/core/core.js';
 import { prefixRange } from '../../client/db/keys.js';
 import type { Moment } from '../../client/history/history.js';
@@ -17,6 +17,7 @@ import {
 import { shellWord } from '../../shared/base/shell-word.js';
 import { quoted, textOf } from '../display/words.js';
 import { withCluster } from '../verbs/cluster.js';
+import { host } from '../verbs/host.js';
 import { paint, print } from '../verbs/output.js';
 import type { HistoryFlags } from './flags.js';
 import { refuseFuture, stampCells, transitionJson, valueText } from './format.js';
@@ -34,11 +35,11 @@ export async function printVersions(core: Core, key: string, { json, limit }: Hi
     if (!(await print(versions.map(json ? transitionJson : versionLine).join('')))) break;
     if (next !== null) continue;
     if (!oldest && !(await hasKeys(core.read.bind(core), keyRange(key), floor)))
-      printNotice(
+      host.notice(
         `there has been no key ${quoted(key)} since revision ${floor}; for a prefix, run: distributed history log ${key.startsWith('-') ? '-- ' : ''}${shellWord(key)}`,
       );
     else if (!oldest)
-      printNotice(`the key ${quoted(key)} has not changed since revision ${floor}, where its history begins`);
+      host.notice(`the key ${quoted(key)} has not changed since revision ${floor}, where its history begins`);
     else if (oldest.previous && !json && limit === undefined)
       await print(`${paint('dim', `${floor}`)}\t-\t-\tinitial\t${valueText(oldest.previous)}\n`);
   }

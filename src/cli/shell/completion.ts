@@ -2,10 +2,10 @@
 import { atomicClauses, type Command } from '../../shared/protocol/commands.js';
 import { lineCommands } from '../../shared/protocol/line-commands.js';
 import { historyFormOf, historyForms } from '../history/forms.js';
-import { familyNames, streamCommands } from './help.js';
+import { cliCommands, familyNames } from './help.js';
 
 const clauses = [...atomicClauses.conditions, ...atomicClauses.effects];
-const commandNames = [...lineCommands, ...streamCommands].map(({ name }) => name);
+const commandNames = [...lineCommands, ...cliCommands].map(({ name }) => name);
 
 export function commandOf(word: string): Command | undefined {
   return lineCommands.find((command) => command.name === word.toUpperCase());
@@ -45,14 +45,14 @@ export function complete(line: string): [word: string, found: Completions | 'key
   const [first = '', ...typedArgs] = wordsOf(line);
   const word = typedArgs.pop() ?? first;
   const name = line.trimStart() === first ? undefined : first.toUpperCase();
-  const form = historyFormOf(first, typedArgs[0]);
+  const form = historyFormOf(first, typedArgs);
   const usage = (form ?? commandOf(first))?.usage ?? '';
   const argumentKind = name === undefined ? 'other' : nextArgumentKind(name, usage, typedArgs.slice(form ? 1 : 0));
   let names: readonly string[] = [];
   if (name === undefined) names = commandNames;
   else if (name === 'HELP') names = typedArgs.length > 0 ? [] : [...commandNames, ...familyNames];
   else if (name === 'ATOMIC') names = clauseNames(typedArgs);
-  else if (name === 'HISTORY' && typedArgs.length === 0) names = historyForms.map(({ verb }) => verb);
+  else if (name === 'HISTORY' && typedArgs.length === 0) names = [...new Set(historyForms.map(({ verb }) => verb))];
   else if (word !== '' && argumentKind !== 'key') names = optionNames(usage);
   // The completion keeps the case that the user types in.
   const isLower = word !== '' && word === word.toLowerCase();
@@ -94,7 +94,7 @@ export function hint(line: string): string {
   const command = commandOf(words[0] ?? '');
   if (!command || command.usage === '' || text.includes('"')) return '';
   const endsWithSpace = /[ \t]$/.test(text);
-  const form = historyFormOf(words[0], words[1]);
+  const form = historyFormOf(words[0], words.slice(1));
   if (form) words.shift();
   const typedArgCount = words.length - 1 - (endsWithSpace ? 1 : 0);
   if (typedArgCount >= command.max) return '';

@@ -4,9 +4,11 @@ import { printable } from '../../apps/terminal/report.js';
 import { type Command, signature } from '../../shared/protocol/commands.js';
 import { lineCommands } from '../../shared/protocol/line-commands.js';
 import { redisCommands } from '../../shared/protocol/redis-commands.js';
+import { whenForm } from '../data/moment.js';
 import { hangingIndent, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
-import { historyForms } from '../history/forms.js';
+import { historyVerbs, nodeForms } from '../history/forms.js';
 import { aliases } from './multi.js';
+import { ownHelp } from './own-help.js';
 import { argsOf, nameOf } from './typed.js';
 
 /** Maps each help family to its Redis command groups and extra commands. No family is named like a command. */
@@ -14,6 +16,7 @@ const families: Readonly<Record<string, string>> = {
   strings: 'string CAS ENTRY DELEX',
   keyspace: 'generic COUNT RANGE CHANGES DBSIZE FLUSHDB FLUSHALL',
   transactions: 'BEGIN COMMIT ROLLBACK ATOMIC SESSION SEQ',
+  locks: 'ACQUIRE LEASE RENEW RELEASE LOCKINFO IFHELD',
   hashes: 'hash',
   lists: 'list',
   sets: 'set',
@@ -36,23 +39,26 @@ function familyOf({ name }: Command): string | undefined {
   return familyWith(name) ?? familyWith(redisCommands.find((row) => row.name === name.toLowerCase())?.group);
 }
 
-/** The commands that the CLI adds to those of the line protocol (streams.ts), with their families. */
-export const streamCommands = [
+/** The commands that the CLI adds to those of the line protocol (streams.ts, status.ts), with their families. */
+export const cliCommands = [
   ['messages', 'SUBSCRIBE', 'channel [channel ...]', 'Prints the messages of these channels until Ctrl-C.'],
   ['messages', 'PSUBSCRIBE', 'pattern [pattern ...]', 'Prints the messages of all matching channels until Ctrl-C.'],
+  ['server', 'LEADER', '', 'Shows which node leads.'],
   ['server', 'MONITOR', '', 'Prints the commands that this node receives until Ctrl-C.'],
 ].map(([family, name, usage, summary]) => ({ family: family!, name: name!, usage: usage!, summary: summary! }));
 
 type CommandSummary = Pick<Command, 'name' | 'usage' | 'summary'>;
 
 const membersOf = (family: string): CommandSummary[] => [
-  ...lineCommands.filter((command) => familyOf(command) === family),
-  ...streamCommands.filter((command) => command.family === family),
+  ...lineCommands
+    .filter((command) => familyOf(command) === family)
+    .map((command) => ({ ...command, summary: ownHelp[command.name]?.[0] ?? command.summary })),
+  ...cliCommands.filter((command) => command.family === family),
 ];
 
 const footer =
-  'HELP SET explains a command, HELP hashes a family. Tab completes commands and keys, Ctrl-R searches earlier lines, ' +
-  'exit leaves, clear clears the screen.';
+  'HELP SET explains a command, HELP hashes a family, and HELP HISTORY how to undo changes. LEADER shows who leads. ' +
+  'Tab completes commands and keys, Ctrl-R searches earlier lines, exit leaves, clear clears the screen.';
 
 const aboutTransactions = [
   'A transaction takes the commands on keys of every type, and KEYS, COUNT and RANGE. It refuses scripts, and Redis ' +
@@ -74,14 +80,27 @@ export function helpRefusal(line: Buffer): string | undefined {
 export function localHelp(words: readonly string[], view: View): string[] | undefined {
   const topic = words.join(' ');
   if (/^(exit|clear|\?|)$/i.test(topic)) return overview(view);
-  const stream = streamCommands.find(({ name }) => name === topic.toUpperCase());
-  if (stream) return commandHelp([signature(stream), stream.summary], view);
-  if (/^history\b/i.test(topic)) return summaryLines(historyForms, view);
+  const isTopic = ({ name }: CommandSummary) => name === topic.toUpperCase();
+  const added = cliCommands.find(isTopic);
+  if (added) return commandHelp([signature(added), added.summary], view);
+  const [summary, replies] = ownHelp[topic.toUpperCase()] ?? [];
+  if (summary) return commandHelp([signature(lineCommands.find(isTopic)!), summary, `Replies: ${replies}`], view);
+  if (/^history\b/i.test(topic)) return historyHelp(view);
   const family = aliases.has(topic.toUpperCase()) ? 'transactions' : topic.toLowerCase();
   if (!familyNames.includes(family)) return undefined;
   const notes = family === 'transactions' ? aboutTransactions : [];
   return [...summaryLines(membersOf(family), view), ...notes.flatMap((note) => ['', ...wrap(note, view.width)])];
 }
+
+const historyHelp = (view: View): string[] => [
+  ...summaryLines(historyVerbs, view),
+  '',
+  ...wrap(`when is ${whenForm}. With --help, each of these lists its options.`, view.width),
+  '',
+  ...wrap(`For programs, a node answers ${nodeForms.map(signature).join('; ')}.`, view.width).map((line) =>
+    view.paint('dim', line),
+  ),
+];
 
 const summaryLines = (commands: readonly CommandSummary[], view: View): string[] =>
   commands.flatMap((command) => [

@@ -210,7 +210,7 @@ class PipeRunner {
       this.#mustStop ||= this.#mustSucceed && this.#client.unanswered === 0;
     }
     this.#print(reply);
-    const needsAdvice = reply === '[]' || reply.startsWith('ERR syntax unknown command');
+    const needsAdvice = reply === '[]' || /^ERR syntax (unknown command|HISTORY |usage: REVERT )/.test(reply);
     const advice = needsAdvice && this.#adviceCount < maxAdvice && adviceFor(sent.toString(), reply);
     if (advice) {
       this.#adviceCount++;

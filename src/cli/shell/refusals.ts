@@ -5,11 +5,11 @@
  * fails, because what follows may be no command at all, or may be meant for another database.
  */
 import { lineCommands } from '../../shared/protocol/line-commands.js';
-import { streamCommands } from './help.js';
+import { cliCommands } from './help.js';
 import { aliases } from './multi.js';
 import { nameOf, wordsOf } from './typed.js';
 
-export const commandNames = [...[...lineCommands, ...streamCommands].map(({ name }) => name), ...aliases.keys()];
+export const commandNames = [...[...lineCommands, ...cliCommands].map(({ name }) => name), ...aliases.keys()];
 
 const knownNames: ReadonlySet<string> = new Set(commandNames);
 const firstWord = /^[ \t]*("?)([\w-]+)\1(?=[ \t\r]|$)/;

@@ -43,8 +43,10 @@ interface RunnerState {
   readonly queue: Command[];
   /** The command that waits for its reply. */
   command: string | undefined;
-  /** Set while that command is not sent yet, because it may bypass a table. */
-  held: { readonly line: Buffer; isAsking: boolean } | undefined;
+  /** Set while that command waits for consent, as when it may bypass a table. `decide` gets the answer. */
+  held:
+    | { readonly line: Buffer; readonly question: string; isAsking: boolean; decide(agrees: boolean): void }
+    | undefined;
   /** Whether an error has stopped the input that came ahead of it. */
   isStopped: boolean;
 }
@@ -115,13 +117,23 @@ export class Runner {
   async #sendOrAsk(text: string, line: Buffer): Promise<void> {
     const lookup = findBypass(text, this.#host.client());
     if (!lookup) return this.#host.client().send(line);
-    const held = { line, isAsking: false };
+    const decide = (sends: boolean) =>
+      sends ? this.#host.client().send(line) : this.#host.client().refuse(declinedReply, line);
+    const held = { line, question: 'Bypass the table?', isAsking: false, decide };
     this.#state.held = held;
     const bypass = await lookup;
     if (this.#state.held !== held || this.#isClosed) return;
     held.isAsking = bypass?.needsConsent === true && !this.#host.isLeaving?.();
     if (bypass) this.#host.warn(bypass.warning, held.isAsking);
     if (!held.isAsking) this.release(!bypass?.needsConsent);
+  }
+
+  /** Asks a question for a command that the host has taken over. */
+  ask(question: string): Promise<boolean> {
+    return new Promise((decide) => {
+      if (this.#host.isLeaving?.()) decide(false);
+      else this.#state.held = { line: Buffer.from(this.#state.command!), question, isAsking: true, decide };
+    });
   }
 
   /** Answers the question. Returns false if the line is not an answer, as in a slow paste; it then counts as "no". */
@@ -132,11 +144,10 @@ export class Runner {
     return isAnswer;
   }
 
-  release(sends: boolean): void {
-    const { line } = this.#state.held!;
+  release(agrees: boolean): void {
+    const { decide } = this.#state.held!;
     this.#state.held = undefined;
-    if (sends) this.#host.client().send(line);
-    else this.#host.client().refuse(declinedReply, line);
+    decide(agrees);
     this.#host.released?.();
   }
 

@@ -4,7 +4,7 @@
  * - The prompt is `> `, or `[1]> ` in database 1. Its colour and a hint at the margin show transaction and node.
  *   It names a failed transaction, and without colours also an open one.
  * - Ctrl-D leaves when all commands have their replies. Whatever is dropped on the way out is reported.
- * - Ctrl-C drops the line, stops waiting for a reply, or ends a subscription or MONITOR (streams.ts).
+ * - Ctrl-C drops the line, stops waiting for a reply, or ends a subscription, MONITOR (streams.ts) or a history verb.
  * - Input that an error has stopped (runner.ts) stays until Ctrl-C drops it. Only that key tells where a paste ends,
  *   because not every terminal marks it.
  * - Ctrl-Z suspends the whole job, including npx and its shell. The shell's `fg` continues it.
@@ -27,11 +27,13 @@ import { type Completions, complete, hint } from './completion.js';
 import { type EditorHandlers, LineEditor } from './editor.js';
 import { commandHelp, localHelp } from './help.js';
 import { History } from './history.js';
+import { historyArgsIn, runHistory } from './history-verbs.js';
 import { completeKey } from './keys.js';
 import { resolveAlias } from './multi.js';
 import { isGarbled } from './refusals.js';
 import { replyLines } from './reply.js';
 import { Runner } from './runner.js';
+import { showsStatus, statusLines } from './status.js';
 import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } from './streams.js';
 import { excerptOf, intendedKindOf } from './transaction.js';
 import { curlyQuoteWarning, InputConverter, isBlankOrComment, nameOf } from './typed.js';
@@ -81,6 +83,8 @@ export class Terminal {
   #blockedNoteTimer: NodeJS.Timeout | undefined;
   /** Aborts the running subscription or MONITOR, if there is one. */
   #stream: AbortController | undefined;
+  /** Aborts the running history verb, if there is one. */
+  #verb: AbortController | undefined;
   /** Whether the user has pressed Ctrl-D. */
   #isLeaving = false;
   #isClosing = false;
@@ -141,6 +145,7 @@ export class Terminal {
     clearTimeout(this.#blockedNoteTimer);
     process.off('SIGCONT', this.#onContinue);
     this.#stream?.abort();
+    this.#verb?.abort();
     this.#client.close();
     this.#editor?.close();
     this.#options.input.pause();
@@ -190,7 +195,8 @@ export class Terminal {
 
   /** Shows the prompt for the current state, unless a reply is pending. */
   #prompt(): void {
-    if (this.#runner.state.held?.isAsking && !this.#isClosing) this.#editor?.prompt('Bypass the table? [y/N] ');
+    const { held } = this.#runner.state;
+    if (held?.isAsking && !this.#isClosing) this.#editor?.prompt(`${held.question} [y/N] `);
     if (this.#runner.state.command !== undefined || this.#isClosing) return;
     const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
     const { inTransaction, hasFailedTransaction } = this.#client;
@@ -243,13 +249,36 @@ export class Terminal {
     else this.#endWait();
   }
 
-  /** Runs a subscription or MONITOR, and returns whether the line is one. */
+  /** Runs a line that is not sent as it is, and returns whether this is one. */
   #takeOver(line: Buffer): boolean {
     if (blockMsOf(line) > 2 * blockedNoteMs)
       this.#blockedNoteTimer = setTimeout(() => this.#printNote('waiting; Ctrl-C ends the wait'), blockedNoteMs);
     const stream = streamCommandIn(line);
+    // A verb would run outside an open transaction, so the node refuses the line instead.
+    const verbArgs = this.#options.isRaw || this.#client.lacksCommit ? undefined : historyArgsIn(line);
     if (stream) void this.#runStream(stream);
-    return Boolean(stream);
+    else if (verbArgs) void this.#runVerb(verbArgs);
+    else if (!this.#options.isRaw && showsStatus(line.toString())) this.#client.send(Buffer.from('STATUS'));
+    else return false;
+    return true;
+  }
+
+  async #runVerb(args: readonly string[]): Promise<void> {
+    this.#verb = new AbortController();
+    await runHistory(args, this.#client, {
+      signal: this.#verb.signal,
+      // Not wrapped, because these texts have commands to copy.
+      notice: (text) => this.note(text),
+      error: (text) => this.#print([this.#paint('red', visible(text))]),
+      confirm: (question) => {
+        const answer = this.#runner.ask(question);
+        this.#prompt();
+        return answer;
+      },
+    });
+    this.#verb = undefined;
+    this.#runner.finish();
+    this.#next();
   }
 
   /** Returns whether the line has answered the question. Otherwise it is the next input. */
@@ -315,6 +344,7 @@ export class Terminal {
 
   #linesOf(command: string, reply: string): string[] {
     if (this.#options.isRaw) return [printable(reply)];
+    if (showsStatus(command)) return statusLines(command, reply, this.#view);
     if (nameOf(command) === 'HELP' && reply.startsWith('['))
       return commandHelp(JSON.parse(reply) as string[], this.#view);
     if (!reply.startsWith(outOfMemory)) return replyLines(command, reply, this.#view);
@@ -355,7 +385,7 @@ export class Terminal {
     else if (isIdle && this.#options.wholeCluster) this.close();
     else if (this.#runner.state.command === undefined) this.#prompt();
     else if (this.#runner.state.held) this.#runner.release(false);
-    else if (this.#stream) this.#stream.abort();
+    else if (this.#stream ?? this.#verb) (this.#stream ?? this.#verb)!.abort();
     else if (!this.#client.unblock()) this.#client.interrupt();
   }
 

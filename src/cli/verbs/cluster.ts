@@ -1,20 +1,20 @@
 /** Creates the library client for the scripting commands, with the command line's addresses, TLS and login. */
 
-import { CliError, logInFirst, noNodeMessage, printNotice } from '../../apps/terminal/report.js';
+import { CliError, logInFirst, noNodeMessage } from '../../apps/terminal/report.js';
 import { type Address, formatAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
 import { Engine } from '../../client/core/engine.js';
 import { DistributedError, hasCode, replyOf } from '../../client/core/errors.js';
 import { realPlatform } from '../../client/core/real-platform.js';
-import { loginFor } from '../../client/login.js';
 import { tlsFor } from '../../client/tls.js';
 import type { VerbFlags } from './flags.js';
+import { host } from './host.js';
 
 /** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */
 export async function withCluster<R>(
   flags: Pick<VerbFlags, 'at'> & Partial<Pick<VerbFlags, 'db' | 'timeout'>>,
   work: (core: Engine) => Promise<R>,
-  login = loginFor,
+  login = host.login,
 ): Promise<R> {
   const addresses = flags.at;
   const failures = new Map<string, { text: string }>();
@@ -28,12 +28,13 @@ export async function withCluster<R>(
   // Call `login` now, so that a malformed DISTRIBUTED_TOKEN throws here and not during node discovery.
   login(addresses[0]!);
   const core: Engine = new Engine({
-    platform: { ...realPlatform(open), warn: printNotice },
+    platform: { ...realPlatform(open), warn: host.notice },
     addresses,
     login,
     database: flags.db,
     timeoutMs: flags.timeout,
   });
+  host.signal?.addEventListener('abort', () => core.end(new DistributedError('cancelled', 'interrupted by Ctrl-C')));
   try {
     return await work(core);
   } catch (error) {

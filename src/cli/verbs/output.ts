@@ -1,8 +1,8 @@
 /** Standard output of the commands for scripts. */
 import { isUtf8 } from 'node:buffer';
-import { printNotice } from '../../apps/terminal/report.js';
 import { type Paint, terminalPaint, uncoloured } from '../display/style.js';
 import { quoted } from '../display/words.js';
+import { host } from './host.js';
 
 export const isTerminal = process.stdout.isTTY === true;
 export const paint: Paint = isTerminal ? terminalPaint() : uncoloured;
@@ -17,7 +17,7 @@ export const print = (data: string | Buffer): Promise<boolean> =>
 /** Warns if a prefix without matches contains `*`. Redis users type `user:*` and would trust the empty result. */
 export function warnOfPattern(prefix: string): void {
   if (process.stderr.isTTY && prefix.includes('*'))
-    printNotice(`no key begins with ${quoted(prefix)}; the argument is a prefix, in which * is an ordinary character`);
+    host.notice(`no key begins with ${quoted(prefix)}; the argument is a prefix, in which * is an ordinary character`);
 }
 
 /** Formats a JSON line. As in an export, non-UTF-8 bytes are base64-encoded in a field named `…Base64`. */
