@@ -171,6 +171,13 @@ export const nodeOptionTable = {
     type: 'url',
     help: "URL that etcd's clients are told, if not this node's host and --etcd-port",
   },
+  /** On etcd's port, a client certificate that `distributed cert` has not made names its user in its common name. */
+  etcdCommonName: {
+    flag: '--etcd-common-name',
+    group: 'security',
+    type: 'switch',
+    help: "on etcd's port, take the common name of a client's certificate as its user",
+  },
   /** Opens a plain HTTP listener with `/livez`, `/readyz`, `/leaderz` and `/metrics` on this port. */
   httpPort: {
     flag: '--http-port <n>',

@@ -29,7 +29,8 @@ export function route(executor: RoutingHost, client: Client, run: RunOfCalls): P
   const first = run.tasks[0]!;
   client.hasOnlyRead = !first.bulk && run.tasks.every(onlyReads);
   if (first.bulk) return beginBulk(executor, first);
-  return readOrSubmit(executor, run, !client.isBlocked && willWait(executor, first));
+  const seemsToRead = 'etcd' in first.program && first.program.seemsToRead === true;
+  return readOrSubmit(executor, run, seemsToRead || (!client.isBlocked && willWait(executor, first)));
 }
 
 /** Checks a bulk call's session first, as a round would. A retry must get its stored reply instead of blocking. */
@@ -56,11 +57,11 @@ function willWait(executor: RoutingHost, call: Call): boolean {
 
 /**
  * Forwards a run to the leader. It is first tried locally, and forwarded only if it writes, when the disks are full or
- * the call will probably block (so idle consumers add nothing to the log).
+ * the call will probably write nothing (so idle consumers and refused transactions add nothing to the log).
  */
-async function readOrSubmit(executor: RoutingHost, run: RunOfCalls, expectsToWait: boolean): Promise<Progress> {
+async function readOrSubmit(executor: RoutingHost, run: RunOfCalls, seemsToRead: boolean): Promise<Progress> {
   const { freeSpace, users } = executor.replica;
-  if (!freeSpace.refuses && !expectsToWait && !run.tasks.every(onlyReads)) return executor.forwarder.submit(run);
+  if (!freeSpace.refuses && !seemsToRead && !run.tasks.every(onlyReads)) return executor.forwarder.submit(run);
   const progress = await executor.reading.run(run, users.permissionsOf(run.identity));
   if (progress.stop !== 'writes' || progress.replies.length > 0) return progress;
   if (freeSpace.refuses !== 'all') return executor.forwarder.submit(run);

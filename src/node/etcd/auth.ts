@@ -7,6 +7,7 @@ import type { User } from '../../core/replica/users/record.js';
 import { anonymousIdentity } from '../../core/replica/users/users.js';
 import { refusal } from '../../execution/commands/etcd/requests.js';
 import { type Client, newClient } from '../../execution/executor/client.js';
+import { OWN_PREFIX } from '../../shared/protocol/certificate-names.js';
 import { LOCAL_USER } from '../../shared/protocol/local-admin.js';
 import { faultOfClient } from '../server/clients/encryption.js';
 import type { Node } from '../server/node.js';
@@ -17,6 +18,10 @@ import { noLeader } from './errors.js';
 import { tokenMs } from './limits.js';
 
 const noUser = refusal('invalidArgument', 'etcdserver: user name is empty');
+const unusedCommonName = refusal(
+  'invalidArgument',
+  "etcdserver: user name is empty; to log in by a certificate's common name, start the nodes with --etcd-common-name",
+);
 const invalidToken = refusal('unauthenticated', 'etcdserver: invalid auth token');
 const notEnabled = refusal('failedPrecondition', 'etcdserver: authentication is not enabled');
 const wrongPassword = refusal('invalidArgument', 'etcdserver: authentication failed, invalid user ID or password');
@@ -61,8 +66,15 @@ export class Auth {
     return `${claim}.${Buffer.from(env.secrets.sign(key, Buffer.from(claim))).toString('base64url')}`;
   }
 
+  /** The certificates of `distributed cert` say by their URIs whom they stand for. */
+  #userByCommonName({ encryption }: Peer): User | undefined {
+    const { commonName, uris = [] } = encryption?.certificate ?? {};
+    if (!commonName || commonName === LOCAL_USER || uris.some((uri) => uri.startsWith(OWN_PREFIX))) return undefined;
+    return this.#node.replica.users.find(commonName);
+  }
+
   #logIn({ peer, token }: Credentials): Login {
-    const { env, replica } = this.#node;
+    const { env, options, replica } = this.#node;
     const { users } = replica;
     const [name = '', end] = token?.split('.') ?? [];
     const user = token ? users.find(Buffer.from(name, 'base64url').toString()) : undefined;
@@ -72,7 +84,8 @@ export class Auth {
     const isValid = !!expected && env.secrets.equal(digestOf(expected), digestOf(token!));
     // As in etcd, an open cluster ignores a header meant for a proxy. A revoked token must not become `default`.
     if (token && !isValid && (!users.isOpen || tokenForm.test(token))) throw invalidToken;
-    const identity = isValid ? { user: user!.name, isProved: true } : identityOf(peer, users);
+    const proved = isValid ? user : options.etcdCommonName && this.#userByCommonName(peer);
+    const identity = proved ? { user: proved.name, isProved: true } : identityOf(peer, users);
     const endMs = isValid ? Number(end) : Number.POSITIVE_INFINITY;
     return { token, users: users.list, endMs, client: newClient(0, peer.remote, 0, 'line', identity) };
   }
@@ -89,7 +102,8 @@ export class Auth {
       this.#logins.set(peer, login);
     }
     if (token && !isRunning && !(login.endMs > env.clock.wall())) throw invalidToken;
-    if (replica.users.permissionsOf(login.client.identity) === 'none') throw noUser;
+    if (replica.users.permissionsOf(login.client.identity) === 'none')
+      throw !login.client.identity.isProved && this.#userByCommonName(peer) ? unusedCommonName : noUser;
     peer.isKnown = true;
     return login.client;
   }

@@ -6,14 +6,16 @@ import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Readable, Writable } from 'node:stream';
 import { Code, refusal } from '../../execution/commands/etcd/requests.js';
 import type { Failure } from '../../execution/commands/replies/reply.js';
+import type { Timers } from '../../shared/env/env.js';
 import type { Peer, Wire } from './call.js';
 import { malformed, type Status, statusOf, tooLarge, unserved } from './errors.js';
 import type { Services } from './etcd.js';
 import type { Input } from './input.js';
 import { fromJson, toJson } from './json.js';
-import { maxJsonReplyBytes, maxLoginBytes, maxMessageBytes, maxStreamedBytes } from './limits.js';
+import { jsonPieces, maxWholeBytes } from './json-stream.js';
+import { maxLoginBytes, maxMessageBytes, maxStreamedBytes } from './limits.js';
 import { etcdVersion } from './members.js';
-import type { Pieces } from './messages.js';
+import { lengthOf, type Pieces } from './messages.js';
 import { type Method, methods } from './methods.js';
 
 /** What the requests and responses of HTTP/1.1 and HTTP/2 have in common. */
@@ -53,11 +55,18 @@ class JsonWire implements Wire {
   readonly peer: Peer;
   readonly token: string | undefined;
   readonly needsLeader: boolean;
-  readonly maxReplyBytes = maxJsonReplyBytes;
   readonly #response: HttpResponse;
   readonly #method: Method | undefined;
+  readonly #timers: Timers;
 
-  constructor({ headers }: HttpRequest, response: HttpResponse, method: Method | undefined, peer: Peer) {
+  constructor(
+    { headers }: HttpRequest,
+    response: HttpResponse,
+    method: Method | undefined,
+    peer: Peer,
+    timers: Timers,
+  ) {
+    this.#timers = timers;
     this.#response = response;
     this.#method = method;
     this.peer = peer;
@@ -65,14 +74,16 @@ class JsonWire implements Wire {
     this.needsLeader = headers['grpc-metadata-hasleader'] === 'true';
   }
 
-  frame(message: Pieces): Pieces {
+  frame(message: Pieces): Pieces | Generator<Uint8Array> {
     const { response: type, open } = this.#method!;
-    const json = toJson(type, message);
-    return [Buffer.from(open ? `{"result":${json}}\n` : `${json}\n`)];
+    const [before, after] = open ? ['{"result":', '}\n'] : ['', '\n'];
+    if (lengthOf(message) > maxWholeBytes) return jsonPieces(type, message, before, after);
+    return [Buffer.from(before + toJson(type, message) + after)];
   }
 
   write(bytes: Uint8Array, done: () => void): void {
-    this.#response.write(bytes, done);
+    // A quick reader takes each piece at once, and the conversion of the next would then keep all other work waiting.
+    this.#response.write(bytes, () => this.#timers.defer(done));
   }
 
   end(error: Status | undefined, lastBytes?: Uint8Array): void {
@@ -123,7 +134,7 @@ function readRequest(request: HttpRequest, { request: type, open, isOpen }: Meth
 export function serveJson(services: Services, request: HttpRequest, response: HttpResponse, peer: Peer): void {
   const [path, query] = request.url!.split('?') as [string, string?];
   const method = methodsByPath.get(path);
-  const wire = new JsonWire(request, response, method, peer);
+  const wire = new JsonWire(request, response, method, peer, services.node.env.timers);
   response.setHeader('Content-Type', 'application/json');
   try {
     if (request.headers.origin !== undefined) throw fromPage;

@@ -13,8 +13,6 @@ export const maxLeaseSeconds = 9e9;
 /** The size of a message before a login, and of one in a stream, which has at most the two keys of a range. */
 export const maxLoginBytes = 4_096;
 export const maxStreamedBytes = 40 * 1024;
-/** The gateway converts a message without a pause. */
-export const maxJsonReplyBytes = 4 * MIB;
 
 /** The open calls of a node. Beyond them, each connection may still have a few, so that no client shuts others out. */
 export const maxCalls = 20_000;

@@ -16,6 +16,7 @@ const fieldsByMessage = {
     `${span} limit revision sort_order:SortOrder sort_target:SortTarget serializable? keys_only? count_only? ` +
     'min_mod_revision max_mod_revision min_create_revision max_create_revision',
   RangeResponse: `${header} kvs:KeyValue* more? count`,
+  RangeStreamResponse: 'range_response:RangeResponse',
   PutRequest: 'key:bytes value:bytes lease prev_kv? ignore_value? ignore_lease?',
   PutResponse: `${header} prev_kv:KeyValue`,
   DeleteRangeRequest: `${span} prev_kv?`,

@@ -2,9 +2,17 @@
 import type { Type } from 'protobufjs/light.js';
 import type { Context } from './context.js';
 import type { Gathered } from './gather.js';
-import { execute, range } from './kv.js';
+import { execute, range, streamRange } from './kv.js';
 import { grant, keepAlive, list, revoke, timeToLive } from './leases.js';
-import { encode, type Int64, type LeaseRequest, numberOf, types, type WatchRequest } from './messages.js';
+import {
+  encode,
+  type Int64,
+  type LeaseRequest,
+  numberOf,
+  type RangeRequest,
+  types,
+  type WatchRequest,
+} from './messages.js';
 import { campaign, leaderOf, lock, observe, proclaim, type QueueRequest, resign, unlock } from './queues.js';
 
 export interface Method {
@@ -56,6 +64,12 @@ export const methods: readonly Method[] = [
   unary('KV Range kv/range', types.RangeRequest, types.RangeResponse, ({ cluster, call, client }, request) =>
     range(cluster, call, client, request),
   ),
+  method('KV RangeStream', types.RangeRequest, types.RangeStreamResponse, {
+    open:
+      ({ cluster, call, client }) =>
+      (requests: RangeRequest[]) =>
+        streamRange(cluster, call, client, requests[0]!),
+  }),
   write('Put', 'kv/put', 'request_put'),
   write('DeleteRange', 'kv/deleterange', 'request_delete_range'),
   write('Txn', 'kv/txn', 'request_txn'),

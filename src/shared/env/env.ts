@@ -56,6 +56,8 @@ export interface Random {
 export interface Certificate {
   /** The holder's name, for messages only. */
   readonly holder: string;
+  /** Undefined unless the subject has exactly one. */
+  readonly commonName?: string | undefined;
   readonly uris: readonly string[];
   /** Whether the signing CA is trusted to sign node certificates. */
   readonly isOfNodes: boolean;

@@ -29,7 +29,6 @@ export async function* eventsOf(
     peer: call.wire.peer,
     token: call.wire.token,
     needsLeader: false,
-    maxReplyBytes: Number.POSITIVE_INFINITY,
     frame: (message) => {
       responses.push(types.WatchResponse.decode(Buffer.concat(message)) as unknown as Response);
       return message;

@@ -26,8 +26,10 @@ export function encryptionOf(socket: TLSSocket, nodeCas: readonly X509Certificat
   if (!peerCertificate?.raw) return { certificate: undefined, fault: undefined };
   if (!socket.authorized) return { certificate: undefined, fault: faultOfCode(socket.authorizationError) };
   const found = new X509Certificate(peerCertificate.raw);
+  const commonName: unknown = peerCertificate.subject?.CN;
   const certificate: Certificate = {
     holder: holderOf(found),
+    commonName: typeof commonName === 'string' ? commonName : undefined,
     uris: urisIn(found.subjectAltName ?? ''),
     begins: Date.parse(found.validFrom),
     expires: Date.parse(found.validTo),

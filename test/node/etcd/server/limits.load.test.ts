@@ -112,6 +112,26 @@ it('a range and a deletion of a million keys', async () => {
   });
 });
 
+it('20 readers of 50 MB through the gateway', () =>
+  besideBystander('20 readers of 50 MB as JSON', async (client) => {
+    await putAll(client, 'routes', 50_000, { value: 'v'.repeat(1_000) });
+    const body = JSON.stringify({ key: btoa('routes/'), range_end: btoa('routes0') });
+    async function countKeys(): Promise<number> {
+      const response = await fetch(`${url}/v3/kv/range`, { method: 'POST', body });
+      let [braces, tail] = [0, ''];
+      for await (const chunk of response.body!) {
+        const bytes = Buffer.from(chunk);
+        for (let at = bytes.indexOf('{'); at >= 0; at = bytes.indexOf('{', at + 1)) braces++;
+        tail = (tail + bytes.subarray(-100)).slice(-100);
+      }
+      expect([response.status, tail]).toEqual([200, expect.stringMatching(/"count":"50000"}\n$/)]);
+      // The reply and its header have one each.
+      return braces - 2;
+    }
+    expect(await Promise.all(Array.from({ length: 20 }, countKeys))).toEqual(Array(20).fill(50_000));
+    await client.call('DeleteRange', prefix('routes'));
+  }));
+
 it('a lease with 100,000 keys', () =>
   besideBystander('a lease with 100,000 keys', async (client) => {
     await client.call('LeaseGrant', { ID: 1, TTL: 3_600 });

@@ -31,6 +31,7 @@ export interface Response {
   readonly prev_kv: KeyValue | null;
   readonly count: number;
   readonly more: boolean;
+  readonly range_response: Response;
   readonly deleted: number;
   readonly succeeded: boolean;
   readonly responses: readonly Readonly<Record<`response_${'range' | 'put' | 'delete_range' | 'txn'}`, Response>>[];
@@ -140,7 +141,6 @@ export class EtcdStream {
       peer,
       token,
       needsLeader,
-      maxReplyBytes: Number.POSITIVE_INFINITY,
       frame: (message) => {
         this.#lengths.push(message.reduce((sum, { length }) => sum + length, 0));
         return message;
