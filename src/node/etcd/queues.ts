@@ -98,8 +98,10 @@ async function contend(context: Context, { name, lease: id, value = [] }: QueueR
   const lease = idText(id) || (await grantLease(cluster, client, '', defaultLeaseSeconds)).lease;
   const key = queue[0] + bytesOf(lease).readBigInt64BE().toString(16);
   // A key that exists is written again, so that the earlier call sees that it is taken over.
-  const enter = () => transact(context, [], [['put', key, 0, textOf(value), lease], get(key)], call);
-  const own = (await repeated(context, () => !call.isEnded, enter)).found[1]!;
+  const enter = () => transact(context, [], [['put', key, 0, textOf(value), lease], get(key), firstIn(queue)], call);
+  const { found, revision } = await repeated(context, () => !call.isEnded, enter);
+  const own = found[1]!;
+  if (found[2]!.key === key && !call.isEnded) return { own, header: cluster.header(revision) };
   // The write may have come after that of the client's next call, which would then lose its key.
   if (call.isEnded && own.version > 1) throw deadlineExceeded;
   try {

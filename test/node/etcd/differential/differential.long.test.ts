@@ -53,6 +53,8 @@ describe('without users', () => {
           `Put: .*${error}`,
           `Txn: .*${error}`,
         ]),
+        ...['Lock', 'Unlock', 'Campaign', 'Proclaim', 'Resign', 'Leader'].map((call) => `/${call}: ok`),
+        ...['Lock: .*lease not found', 'Proclaim: .*not leader', 'Leader: .*no leader', '"leader" field'],
         'duplicate key',
         'too many operations',
         'lease already exists',

@@ -207,6 +207,26 @@ export class Requests {
     return [this.random.pick<Call>(['KV/Put', 'KV/Range', 'KV/DeleteRange']), body];
   }
 
+  /** A call on the queue `a/`, whose contenders have some of the random keys. `first` has won, so others would wait. */
+  queueCall(first: { readonly key: string; readonly creation: number } | undefined): [Call, Message] {
+    const { random } = this;
+    const [name, lease, value] = [btoa('a'), random.pick(['1', '2']), random.pick(values)];
+    const key = first && random.chance(0.7) ? first.key : this.#key();
+    const rev = change(first && random.chance(0.7) ? first.creation : this.pastChange());
+    const candidate = this.#some({ leader: [0.95, { name, key, rev, lease }] });
+    const calls: [Call, Message][] = [
+      ['Lock/Unlock', { key }],
+      ['Election/Proclaim', { ...candidate, value }],
+      ['Election/Resign', candidate],
+      ['Election/Leader', { name }],
+    ];
+    const contentions: [Call, Message][] = [
+      ['Lock/Lock', { name, lease }],
+      ['Election/Campaign', { name, lease, value }],
+    ];
+    return random.pick(!first && random.chance(0.8) ? contentions : calls);
+  }
+
   leaseCall(): [Call, Message] {
     const { random } = this;
     const TTL = random.pick([1_000, 5_000, 86_000, '9000000000', '9000000001']);

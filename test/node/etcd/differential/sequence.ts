@@ -28,6 +28,7 @@ class Sequence {
     // Without a login, etcd still serves leases and names the faults of a request. We refuse first.
     const isLoggedIn = user !== 'nobody' && user !== 'stranger';
     if (!isLoggedIn && kind < 0.93) await this.#send(requests.validKeyCall(), user);
+    else if (kind < 0.08 && !requests.isRestricted) await this.#useQueue();
     else if (kind < 0.78) await this.#send(requests.keyCall(), user);
     else if (kind < 0.93) await this.#send(requests.leaseCall(), user);
     else if (kind < 0.94) await this.#compact();
@@ -43,6 +44,14 @@ class Sequence {
     if (JSON.stringify(body).includes('serializable'))
       await this.#pair.send({ call: 'KV/Range', body: { key: 'a' }, member });
     await this.#pair.send({ call, body, user, member, isJson: random.chance(0.25) });
+  }
+
+  async #useQueue(): Promise<void> {
+    const body = { key: 'a/', range_end: 'a0', sort_order: 1, sort_target: 2, limit: 1 };
+    const [oldest] = (await this.#pair.send({ call: 'KV/Range', body })).kvs as Record<string, string>[];
+    const first = oldest && { key: oldest.key!, creation: Number(oldest.create_revision!.split(' ')[1]) };
+    const [call, request] = this.#requests.queueCall(first);
+    await this.#pair.send({ call, body: request, member: this.#requests.random.integer(0, 2), isJson: true });
   }
 
   async #compact(): Promise<void> {

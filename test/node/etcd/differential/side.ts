@@ -21,7 +21,7 @@ export interface Request {
 }
 
 const bytesFields = new Set(['key', 'range_end', 'value', 'keys']);
-const exactRevisions = new Set(['create_revision', 'mod_revision', 'compact_revision']);
+const exactRevisions = new Set(['create_revision', 'mod_revision', 'compact_revision', 'rev']);
 const identities = new Set(['cluster_id', 'member_id', 'raft_term']);
 
 /** Rebuilds a message. `replace` returns undefined to descend into a value, or to keep it. */
@@ -59,9 +59,12 @@ export class Side {
     }) as Message;
   }
 
-  send({ call, body, isJson, user, member }: Request): Promise<Message> {
+  async send({ call, body, isJson, user, member }: Request): Promise<Message> {
     const request = this.resolve(body, isJson);
-    return this.client(member)[isJson ? 'post' : 'call'](call, request, this.tokens.get(user ?? ''));
+    const reply = await this.client(member)[isJson ? 'post' : 'call'](call, request, this.tokens.get(user ?? ''));
+    // In these services, etcd gives every error the code Unknown.
+    const losesCode = reply.failure && /^(Lock|Election)/.test(call);
+    return losesCode ? { failure: { message: (reply.failure as Message).message } } : reply;
   }
 
   /** Removes from a reply what may differ between the sides. */

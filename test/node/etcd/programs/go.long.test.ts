@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { example } from '../support/guide.js';
-import { throughFaults } from '../support/members.js';
+import { outage, throughFaults } from '../support/members.js';
 import { background, compileGo, whileRunning } from '../support/programs.js';
 import { workplace } from '../support/workplace.js';
 
@@ -14,13 +14,16 @@ it("runs the guide's program", async () => {
   expect(await run(`${program}; ${program}`)).toBe('created: true\ncreated: false\n');
 });
 
-it('keeps the promises of mutex, election, STM, watch and session through faults', async () => {
+it('keeps the promises of mutex, election, STM, watch and session through faults and an outage', async () => {
   const { members, addresses, cwd, runUntilDone } = await workplace();
   const recipes = background([compileGo('test/node/etcd/programs/recipes.go', cwd), ...addresses], cwd);
-  await throughFaults(members, async () => {
+  const goesOn = async (): Promise<void> => {
     const seen = recipes.stdout.length;
     for (const name of ['mutex', 'service', 'election', 'candidate', 'stm', 'watch'])
       await whileRunning(recipes, `${name} goes on`, () => recipes.stdout.slice(seen).split(name).length > 20);
-  });
+  };
+  await throughFaults(members, goesOn);
+  await outage(members);
+  await goesOn();
   expect(await runUntilDone('etcdctl get alive --keys-only')).toBe('alive\n\n');
 });

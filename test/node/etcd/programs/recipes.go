@@ -212,7 +212,7 @@ func watch(client *clientv3.Client, after int64) {
 
 func main() {
 	client := connect()
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(40))
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(180))
 	if err != nil {
 		log.Fatal(err)
 	}

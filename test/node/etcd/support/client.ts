@@ -65,6 +65,13 @@ export const gatewayPaths = {
   'Lease/LeaseKeepAlive': 'lease/keepalive',
   'Lease/LeaseTimeToLive': 'lease/timetolive',
   'Lease/LeaseLeases': 'lease/leases',
+  // The .proto files lack these two services, so they are called only as JSON.
+  'Lock/Lock': 'lock/lock',
+  'Lock/Unlock': 'lock/unlock',
+  'Election/Campaign': 'election/campaign',
+  'Election/Proclaim': 'election/proclaim',
+  'Election/Resign': 'election/resign',
+  'Election/Leader': 'election/leader',
   'Cluster/MemberList': 'cluster/member/list',
   'Maintenance/Status': 'maintenance/status',
   'Maintenance/Alarm': 'maintenance/alarm',

@@ -3,6 +3,7 @@
  * shows that they expect nothing that etcd does not do.
  */
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster, freePort, hangMs, removeDirectory, temporaryDirectory, until } from '../../../support/cluster.js';
 import { Process } from '../../../system/deploy/programs.js';
 import { flagsOf, installed } from './programs.js';
@@ -138,6 +139,12 @@ export const startMembers = (): Promise<Members> => (isControl ? startEtcd(3) : 
 export const startSteadyMembers = (): Promise<Members> => (isControl ? startEtcd(1) : startOurs(true));
 
 export type Phase = 'start' | 'killed leader' | 'frozen leader' | 'thawed leader' | 'rolling restart';
+
+/** Kills all members, starts the first one, and the others a minute later. */
+export async function outage({ all }: Members): Promise<void> {
+  await Promise.all(all.map((member) => member.kill()));
+  await Promise.all(all.map((member, i) => sleep(i === 0 ? 0 : 60_000).then(() => member.start())));
+}
 
 /** Calls `check` at the start, during each fault, and after each step of a rolling restart. */
 export async function throughFaults(members: Members, check: (phase: Phase) => Promise<void>): Promise<void> {

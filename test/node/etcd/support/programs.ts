@@ -11,7 +11,7 @@ const outputOf = (command: string, ...args: string[]): string =>
   execFileSync(command, args, { cwd: root, encoding: 'utf8', stdio: 'pipe', maxBuffer: 2 ** 26 }).trim();
 
 /** Installs a part if it is missing. Returns the directory of its programs. */
-export const installed = (part: 'etcd' | 'patroni' | 'traefik' | 'kubernetes'): string =>
+export const installed = (part: 'etcd' | 'patroni' | 'python' | 'traefik' | 'kubernetes'): string =>
   join(outputOf(join(root, 'test/node/etcd/install'), part), 'usr/bin');
 
 /** Compiles a program of one file with etcd's Go client. Returns the path of the result, which is in `directory`. */
