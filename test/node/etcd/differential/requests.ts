@@ -27,8 +27,8 @@ export class Requests {
   readonly random: SeededRandom;
   readonly #pair: Pair;
   /**
-   * Avoids what etcd 3.5.16 lets a user do without permission, and we refuse: nested transactions, and `prev_kv` or a
-   * lease in a transaction's put.
+   * Avoids what etcd 3.5.16 lets a user do without permission, and we refuse: nested transactions, `prev_kv` or a
+   * lease in a transaction's put, and listing or renewing the leases of others.
    */
   isRestricted = false;
 
@@ -230,14 +230,17 @@ export class Requests {
   leaseCall(): [Call, Message] {
     const { random } = this;
     const TTL = random.pick([1_000, 5_000, 86_000, '9000000000', '9000000001']);
+    const ofAnyLease: [Call, Message][] = [
+      ['Lease/LeaseKeepAlive', { ID: this.lease() }],
+      ['Lease/LeaseLeases', {}],
+    ];
     return random.pick<[Call, Message]>([
       ['Lease/LeaseGrant', { TTL }],
       ['Lease/LeaseGrant', { TTL, ID: random.pick(leaseIds) }],
       ['Lease/LeaseGrant', { TTL, ID: random.pick(leaseIds) }],
       ['Lease/LeaseRevoke', { ID: this.lease() }],
-      ['Lease/LeaseKeepAlive', { ID: this.lease() }],
       ['Lease/LeaseTimeToLive', { ID: this.lease(), keys: random.chance(0.8) }],
-      ['Lease/LeaseLeases', {}],
+      ...(this.isRestricted ? [] : ofAnyLease),
     ]);
   }
 }

@@ -31,6 +31,6 @@ it('locks, transacts, watches and keeps a lease through a killed leader and an o
 
 it('logs in with TLS and a password', async () => {
   const { addresses, cwd, run } = await secureWorkplace();
-  await run("distributed user rules app on '>secret' '~app/*' '~/locks/*' +@read +@write");
+  await run('echo secret | distributed user add app --keys app/ --keys /locks/');
   await goesOn(start(cwd, addresses[0]!, 'certs/ca.pem', 'app', 'secret'));
 });
