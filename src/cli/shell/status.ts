@@ -27,7 +27,7 @@ export function statusLines(line: string, reply: string, view: View): string[] {
 }
 
 function leaderText({ id, leader, members, term }: NodeStatus): string {
-  if (leader === null) return `none that node ${id} can reach; a majority of the voters must run and reach each other`;
+  if (leader === null) return `node ${id} reaches no leader; a majority of the voters must run and reach each other`;
   const address = members.find((member) => member.id === leader)?.address;
   return `node ${leader}${address ? ` at ${address}` : ''}, in term ${term}`;
 }

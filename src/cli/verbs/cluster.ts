@@ -34,7 +34,9 @@ export async function withCluster<R>(
     database: flags.db,
     timeoutMs: flags.timeout,
   });
-  host.signal?.addEventListener('abort', () => core.end(new DistributedError('cancelled', 'interrupted by Ctrl-C')));
+  host.signal?.addEventListener('abort', () =>
+    core.end(new DistributedError('cancelled', 'the command was interrupted')),
+  );
   try {
     return await work(core);
   } catch (error) {
