@@ -176,6 +176,22 @@ describe('the output of etcdctl', () => {
     expect(warnings).toEqual([expect.stringContaining('--keys-only')]);
   });
 
+  it.each([
+    ['plain', '/a/b\n{"x":1}\nk\nv\n'],
+    ['plain, with a key that begins with a letter', 'k\n\xff\n'],
+    ['fields', '"ClusterID" : 14443903163313418560\n'],
+  ])('in the format %s is refused with the command for JSON', async (_, text) => {
+    const advice = /line 1: this is no JSON; etcdctl's plain output .*: etcdctl get --prefix "" -w json$/;
+    await expect(read(Buffer.from(text, 'latin1'), etcdKeys)).rejects.toThrow(advice);
+  });
+
+  it('is what the error for a snapshot asks for, with or without --etcd', async () => {
+    // The start of a file from `etcdctl snapshot save` of etcd 3.5.16.
+    const snapshot = Buffer.from('00000000000000000400000000000000edda0ced020000000010000000000000', 'hex');
+    for (const reader of [etcdKeys, (path: string) => fileKeys(path, {})])
+      await expect(read(snapshot, reader)).rejects.toThrow(/is a snapshot of etcd.*etcdutl snapshot restore.*-w json$/);
+  });
+
   it('is refused if it is incomplete, or if --etcd is missing', async () => {
     await expect(read('', etcdKeys)).rejects.toThrow(/is empty/);
     await expect(read(output.slice(0, output.indexOf(']')), etcdKeys)).rejects.toThrow(/cut short/);

@@ -9,7 +9,7 @@ import { CliError, printable } from '../terminal/report.js';
 import { split } from './collections.js';
 import { ConsulReader } from './json/consul.js';
 import { roundingRefusal } from './json/mistakes.js';
-import { BadObject, type JsonFields, readObjects } from './json/objects.js';
+import { BadObject, etcdCommand, type JsonFields, readObjects } from './json/objects.js';
 import { type RdbOptions, rdbKeys, useAofServerAdvice } from './rdb.js';
 import {
   type Item,
@@ -241,12 +241,12 @@ function expiryIn(fields: JsonFields): number | undefined {
   throw new BadObject('"expires" should be a date with a zone, such as "2030-01-31T12:00:00Z"');
 }
 
-const etcdCommand = 'etcdctl get --prefix "" -w json';
+const plainOutput = `this is no JSON; etcdctl's plain output does not show where a value ends, so make the file with: ${etcdCommand}`;
 
 /** Reads etcdctl output. Warns if all values are empty, which is also what --keys-only produces. */
 export async function* etcdKeys(path: string, warn?: (text: string) => void): Source {
   let [isEmpty, hasKeys, hasValues] = [true, false, false];
-  for await (const outputs of readObjects(path, maxEtcdBytes, etcdItems))
+  for await (const outputs of readObjects(path, maxEtcdBytes, etcdItems, undefined, plainOutput))
     for (const items of outputs) {
       isEmpty = false;
       hasKeys ||= items.some((item) => 'value' in item);

@@ -17,6 +17,8 @@ export class BadObject extends Error {
   lines = 0;
 }
 
+class StrayText extends BadObject {}
+
 /** The error for an object that is not JSON. `fallback` is its message if the mistake is none of the common ones. */
 function invalidJson(bytes: Buffer, fallback = 'this is not valid JSON; check its brackets, colons and commas') {
   const { text = fallback, lines = 0 } = jsonMistakeIn(bytes.toString()) ?? {};
@@ -27,30 +29,49 @@ const [LF, CR, QUOTE, BACKSLASH, OPEN, CLOSE, OPEN_ARRAY, CLOSE_ARRAY, SLASH, HA
 /** Between objects: white space, a comma, a byte-order mark, a record separator, and Ctrl-Z. */
 const separators = new Set(Buffer.from(' \t\r\n,\ufeff\x1e\x1a'));
 
-const otherFormats: readonly (readonly [string, string])[] = [
+export const etcdCommand = 'etcdctl get --prefix "" -w json';
+
+const otherFormats: readonly (readonly [magic: string, advice: string, offset?: number])[] = [
+  // The magic number of bbolt follows the header of its first page.
+  [
+    '\xed\xda\x0c\xed',
+    `is a snapshot of etcd, or another database of bbolt; restore it with "etcdutl snapshot restore", start etcd on it, and pass --etcd the output of: ${etcdCommand}`,
+    16,
+  ],
   ['DISTRIBUTED\n', 'is a backup; "distributed backup restore" reads it'],
   ['REDIS0', 'is a Redis dump; leave out --etcd'],
   ['\x1f\x8b', 'is compressed; unpack it with gunzip, which can write to "distributed import -"'],
 ];
 
-/** Yields the converted objects, in pieces. `maxBytes` bounds one object. Throws CliError. */
+/** Passes on the bytes of a file, unless they begin as one of `otherFormats`. */
+async function* unlessOtherFormat(path: string, content: AsyncGenerator<Buffer>): AsyncGenerator<Buffer> {
+  let isFirst = true;
+  for await (const bytes of content) {
+    const has = (magic: string, at = 0) => bytes.toString('latin1', at, at + magic.length) === magic;
+    const format = isFirst && otherFormats.find(([magic, , offset]) => has(magic, offset));
+    if (format) throw new CliError(`${nameOf(path)} ${format[1]}`);
+    isFirst = false;
+    yield bytes;
+  }
+}
+
+/**
+ * Yields the converted objects, in pieces. `maxBytes` bounds one object. `strayText` replaces the message for text
+ * outside the objects. Throws CliError.
+ */
 export async function* readObjects<T>(
   path: string,
   maxBytes: number,
   convert: (fields: JsonFields, source: Buffer, line: number, isInArray: boolean) => T,
   content = bytesOf(path),
+  strayText?: string,
 ): AsyncGenerator<T[]> {
   let objects: T[] = [];
   const splitter: Splitter = new Splitter(maxBytes, (bytes) =>
     objects.push(convert(parse(bytes), bytes, splitter.firstLine, splitter.isInArray)),
   );
-  let isFirst = true;
   try {
-    for await (const bytes of asUtf8(content)) {
-      const otherFormat =
-        isFirst && otherFormats.find(([start]) => bytes.toString('latin1', 0, start.length) === start);
-      if (otherFormat) throw new CliError(`${nameOf(path)} ${otherFormat[1]}`);
-      isFirst = false;
+    for await (const bytes of asUtf8(unlessOtherFormat(path, content))) {
       splitter.push(bytes);
       yield objects;
       objects = [];
@@ -60,7 +81,8 @@ export async function* readObjects<T>(
     if (error instanceof BadText) throw new CliError(`${nameOf(path)}: ${error.message}`);
     if (!(error instanceof BadObject)) throw error;
     yield objects;
-    throw new CliError(`${nameOf(path)}, line ${splitter.firstLine + error.lines}: ${error.message}`);
+    const text = (error instanceof StrayText && strayText) || error.message;
+    throw new CliError(`${nameOf(path)}, line ${splitter.firstLine + error.lines}: ${text}`);
   }
 }
 
@@ -144,8 +166,8 @@ class Splitter {
     if (byte === OPEN) this.#depth = 1;
     else if (byte === OPEN_ARRAY) this.#arrayDepth++;
     else if (byte === CLOSE_ARRAY) this.#arrayDepth--;
-    else if (byte === SLASH || byte === HASH) throw new BadObject('JSON has no comments; remove this one');
-    else if (!separators.has(byte)) throw new BadObject('a JSON object should begin here, with {');
+    else if (byte === SLASH || byte === HASH) throw new StrayText('JSON has no comments; remove this one');
+    else if (!separators.has(byte)) throw new StrayText('a JSON object should begin here, with {');
   }
 
   #complete(last: Buffer): void {
