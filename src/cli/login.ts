@@ -176,9 +176,9 @@ export async function refusesClient(nodes: readonly Address[]): Promise<boolean>
  * Finds the admin file of the node at this address. An exact host match wins, since 127.0.0.1 and 127.0.0.2 may use the
  * same port. Then the newest file wins, since a killed node leaves its file behind.
  */
-function adminFileOf(host: string, port: number): AdminFile | undefined {
+function adminFileOf(host: string, port: number, read = readAdmin): AdminFile | undefined {
   const files = nodeDirs()
-    .flatMap(readAdmin)
+    .flatMap(read)
     .map((file) => ({ file, own: parseAddress(file.address) }))
     .filter(({ own }) => own.port === port && (own.host === host || (isLocalHost(own.host) && isLocalHost(host))));
   const isExact = ({ own }: { readonly own: Address }): number => Number(own.host === host);
@@ -202,13 +202,31 @@ function localTls(host: string, port: number): TlsOptions | undefined {
   return file.fingerprint ? { fingerprint: file.fingerprint } : undefined;
 }
 
+const lastFiles = new Map<string, ReturnType<typeof readAdmin>>();
+/** The addresses at which this process has been the administrator. It never continues there as another user. */
+const administered = new Set<string>();
+
+/** A node that starts accepts connections before it has a file. Its refusal of an old proof shows that it has one. */
+function readOrRecallAdmin(dataDir: string): ReturnType<typeof readAdmin> {
+  const files = readAdmin(dataDir);
+  if (files.length > 0) lastFiles.set(dataDir, files);
+  return lastFiles.get(dataDir) ?? [];
+}
+
 function localLogin({ host, port }: Address): Login | undefined {
   // Read the clock before the file, so that a restarted node can detect a proof made with its old admin file.
   const time = String(Date.now());
-  const file = adminFileOf(host, port);
+  const file = adminFileOf(host, port, readOrRecallAdmin);
   if (!file) return undefined;
   const key = Buffer.from(file.secret, 'hex');
   const sign = (text: string) => createHmac('sha256', key).update(text).digest();
   const password = adminProof(sign, time, randomBytes(16).toString('hex'));
-  return { user: LOCAL_USER, password, isOptional: true };
+  const name = `${host}:${port}`;
+  const onReply: Login['onReply'] = (isAccepted) => {
+    if (isAccepted) administered.add(name);
+    else if (adminFileOf(host, port, readOrRecallAdmin)?.secret !== file.secret) return 'outdated';
+    return isAccepted || !administered.has(name) ? 'OK' : 'lost';
+  };
+  // The file may be that of a killed node, whose port another one has now.
+  return { user: LOCAL_USER, password, isOptional: !administered.has(name), onReply };
 }

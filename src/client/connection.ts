@@ -9,7 +9,14 @@ import { type Address, formatAddress } from './address.js';
 import { type ErrorReply, explainSelect, isErrorReply, parseError } from './error-reply.js';
 import { encodeLine } from './line-codec.js';
 import { LineSplitter } from './lines.js';
-import { defaultLoginTimeoutMs, type Login, loginFor, plainTextProbe, servesPlainText } from './login.js';
+import {
+  defaultLoginTimeoutMs,
+  type Login,
+  loginFor,
+  lostProofText,
+  plainTextProbe,
+  servesPlainText,
+} from './login.js';
 import { dial, tlsFor } from './tls.js';
 
 /** A reply above this size closes the connection. A server sends no reply above 8 MiB unless it is configured to. */
@@ -53,12 +60,13 @@ export class ConnectionError extends Error {
   }
 }
 
-/** The optional login of a local administrator is a proof that works only once, and only on this machine. */
-const needsProbe = (address: Address, login?: Login): boolean => !!login && !login.isOptional && !tlsFor(address);
+/** The login of a local administrator is a proof that works only once, and only on this machine. */
+const needsProbe = (address: Address, login?: Login): boolean => !!login && !login.onReply && !tlsFor(address);
 
 export class Connection {
   readonly address: Address;
   readonly takesLogin: boolean;
+  isLocalAdmin = false;
   readonly #socket: Duplex;
   #handlers: ConnectionHandlers | undefined;
   /** Requests buffered until the end of this tick. Undefined until the tick's first request is sent. */
@@ -79,7 +87,17 @@ export class Connection {
     const limitMs = Math.max(timeoutMs, loginTimeoutMs);
     if (needsProbe(address, login)) await connection.#probe(limitMs);
     const auth = login && encodeLine(['AUTH', login.user, login.password]);
-    if (auth) await connection.#setUp(auth, limitMs, (line) => (login.isOptional ? 'OK' : line));
+    let verdict: string | undefined;
+    const explain = (line: string): string => {
+      verdict = login!.onReply?.(line === 'OK');
+      connection.isLocalAdmin = verdict !== undefined && line === 'OK';
+      return verdict === 'lost' ? lostProofText : verdict ? 'OK' : line;
+    };
+    if (auth) await connection.#setUp(auth, limitMs, explain);
+    if (verdict === 'outdated') {
+      connection.close();
+      return Connection.open(address, timeoutMs, loginTimeoutMs);
+    }
     if (database !== 0) await connection.#setUp(encodeLine(['SELECT', String(database)]), limitMs, explainSelect);
     return connection;
   }

@@ -4,9 +4,17 @@ import type { Address } from './address.js';
 export interface Login {
   readonly user: string;
   readonly password: string;
-  /** If the login is refused, the connection continues unauthenticated. */
-  readonly isOptional?: true;
+  /** If the login is refused, the connection may continue unauthenticated. */
+  readonly isOptional?: boolean;
+  /**
+   * Only for a proof from a data directory, which holds for one start of its node. It is told whether the node has
+   * accepted it. `outdated`: a new connection gets a newer proof. `lost`: the connection would be another user.
+   */
+  readonly onReply?: (isAccepted: boolean) => 'OK' | 'outdated' | 'lost';
 }
+
+export const lostProofText =
+  'the node no longer accepts the login from its data directory; check its disk and its --data-dir, or pass --user';
 
 let defaultLogin: (address: Address) => Login | undefined = () => undefined;
 

@@ -70,6 +70,7 @@ import type { Login } from '../../client/login.js';
 import { replyTimeoutFor, watchReplyTimeout } from '../../client/reply-timeout.js';
 import { leavesOutcomeUnknown } from '../../client/sequences.js';
 import { messages } from '../../shared/protocol/commands.js';
+import { LOCAL_USER } from '../../shared/protocol/local-admin.js';
 import { helpRefusal } from './help.js';
 import { multiNote, resolveAlias } from './multi.js';
 import { loginIn } from './passwords.js';
@@ -81,6 +82,7 @@ export interface ClusterClientOptions {
   /** The nodes to try, in this order. The client adds the members that a node lists. */
   readonly addresses: readonly Address[];
   readonly database?: number | undefined;
+  readonly clientName?: string;
   /**
    * How long to wait for a reply before switching nodes. Defaults to 15 s, or more if the node's request timeout is
    * longer or a long script is running. The WAIT of a CHANGES or a blocking command's timeout is added.
@@ -174,6 +176,9 @@ export class ClusterClient {
   /** The last AUTH that the node has accepted. Each new connection repeats it. */
   authLine: Buffer | undefined;
   #hasExplainedMulti = false;
+  #isLocalAdmin: boolean | undefined;
+  /** Says who runs the commands, once a failover has changed that. */
+  userNote: string | undefined;
   #abortReply: string | undefined;
   /** The options passed to `Members`. SELECT updates `database`, so that new connections select it too. */
   readonly #membersOptions: MembersOptions & { database: number };
@@ -192,8 +197,9 @@ export class ClusterClient {
   constructor(options: ClusterClientOptions, handlers: ClusterClientHandlers) {
     this.#options = options;
     this.#handlers = handlers;
-    const { addresses, database = 0 } = options;
-    this.#membersOptions = { platform: realPlatform(Connection.open), addresses, database, login: () => this.#login };
+    const { addresses, database = 0, clientName } = options;
+    const platform = realPlatform(Connection.open);
+    this.#membersOptions = { platform, addresses, database, clientName, login: () => this.#login };
     this.#members = new Members(this.#membersOptions);
     this.#link = new Link(this.#members, {
       connected: (found) => this.#connected(found),
@@ -630,6 +636,14 @@ export class ClusterClient {
 
   #connected({ wire, stale, leaderless, requestTimeoutMs, transactionIdleMs }: FoundNode): void {
     this.transactionIdleMs = transactionIdleMs;
+    if (!this.authLine && this.#isLocalAdmin === !wire.isLocalAdmin) {
+      const user = wire.isLocalAdmin
+        ? LOCAL_USER
+        : `a user without a login, because ${LOCAL_USER} needs its data directory`;
+      this.userNote = `on ${formatAddress(wire.address)}, commands run as ${user}`;
+      this.#handlers.note(this.userNote);
+    }
+    this.#isLocalAdmin = wire.isLocalAdmin;
     this.#link.resetBackoff();
     this.#sequencer.connected(stale && this.#hasReplied);
     if (this.#paused) wire.pause?.();

@@ -15,6 +15,8 @@ export interface Wire {
   heardMs: number;
   /** Whether a login needs no `plainTextProbe`: the wire is encrypted, or the node has already served it. */
   readonly takesLogin?: boolean;
+  /** Whether it was opened with the login from a data directory. */
+  readonly isLocalAdmin?: boolean;
   /** `reply` gets each line without its newline, and may keep the bytes. `closed` is not called after `close`. */
   on(handlers: { reply(line: Buffer): void; closed(reason: string): void }): void;
   /** Sends complete lines. */

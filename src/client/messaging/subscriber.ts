@@ -143,7 +143,9 @@ export class Subscriber {
       closed: () => this.#disconnect(),
     });
     const refused = (failure: Failure): void => {
-      if (failure.code === 'WRONGPASS' && !login?.isOptional) this.#failAll(deniedError(failure));
+      if (failure.code !== 'WRONGPASS') return;
+      if (!login?.onReply) this.#failAll(deniedError(failure));
+      else if (login.onReply(false) !== 'OK') this.#disconnect();
     };
     if (login) this.#send(['AUTH', login.user, login.password], { replies: 1, refused });
     if (clientName) this.#send(['CLIENT', 'SETNAME', clientName], { replies: 1 });
