@@ -142,6 +142,8 @@ export interface KeyRow {
   readonly size: number;
   /** The remaining TTL, or null if the key does not expire. */
   readonly ttlMs: number | null;
+  /** The key has no TTL, but ends with a lease of etcd's API. */
+  readonly isLeased?: true;
   /** The first 100 bytes of a string; empty for a collection. */
   readonly preview: Bytes;
 }
@@ -345,6 +347,8 @@ export interface Lock {
   readonly holding: number;
   readonly waiters: readonly LockAttempt[];
   readonly waiting: number;
+  /** How many may hold it now. Undefined unless it is a semaphore. */
+  readonly permits?: number | undefined;
 }
 
 // ── Queues ───────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -534,6 +538,8 @@ export interface ConsoleState {
   readonly isAsking: boolean;
   /** Whether the user has left the page's own user with AUTH. */
   readonly hasLogin?: boolean;
+  /** Set once a failover has changed the user. */
+  readonly userNote?: string | undefined;
   /** The number of inputs that have arrived, and whether a command of theirs has no reply yet. */
   readonly inputs: number;
   readonly isBusy: boolean;
@@ -574,10 +580,10 @@ export interface Requests {
   folders: { request: { prefix: Bytes }; reply: { folders: readonly Bytes[]; isCut: boolean } };
   /** Memory usage under a prefix. Each poll scans more keys. A new `scan` id starts counting afresh. */
   usage: { request: { prefix: Bytes; scan: string }; reply: Usage & { isComplete: boolean } };
-  /** Deletes one batch of keys, except those of locks and tables. `from` is the `next` of the batch before. */
+  /** Deletes one batch of keys, except those of locks, etcd's leases and tables. `from` is the last `next`. */
   deletePrefix: {
     request: { prefix: Bytes; from?: Bytes };
-    reply: { deleted: number; next: Bytes | null; owners: readonly Owner[] };
+    reply: { deleted: number; leased: number; next: Bytes | null; owners: readonly Owner[] };
   };
   /** The page polls both requests, which need `@admin`. `running` lists the reservation's holder first. */
   activity: { request: Done; reply: Activity };

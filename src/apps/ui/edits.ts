@@ -16,6 +16,7 @@ import { loginFor } from '../../client/login.js';
 import { dial } from '../../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../shared/protocol/resp-client.js';
 import type { Bytes, Edit, Expectation, KeyType } from './api.js';
+import { leasedAmong } from './keys.js';
 import { type Args, type ChangePage, type Link, toBuffer } from './link.js';
 import { hasReplyCode, messageOf, sentence, UiError, unknownOutcomeError } from './problem.js';
 import { ownerOf } from './table-keys.js';
@@ -37,6 +38,8 @@ export async function applyEdit(link: Link, key: Bytes, expected: Expectation, e
   if ('type' in expected && type !== expected.type) throw gone(type === 'none' ? 'key' : expected.type);
   const revision = 'revision' in expected ? expected.revision : undefined;
   if (type === 'string' || type === 'none') {
+    if ('ttlMs' in edit && edit.ttlMs !== undefined && revision !== 0 && (await leasedAmong(link, [key])).size > 0)
+      throw refusal("The key ends with a lease of etcd's API, which a TTL would replace");
     const condition = revision === undefined ? ['IFEXISTS', key] : ['IFREV', key, revision];
     const reply = await link.write<{ failed?: number }>('ATOMIC', ...condition, ...effectOf(key, edit));
     if (reply.failed !== undefined) throw revision === undefined ? gone('key') : conflict();

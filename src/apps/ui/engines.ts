@@ -3,7 +3,7 @@ import { Connection } from '../../client/connection.js';
 import { Engine } from '../../client/core/engine.js';
 import { DistributedError, replyOf } from '../../client/core/errors.js';
 import { realPlatform } from '../../client/core/real-platform.js';
-import type { Link } from './link.js';
+import { type Link, pageClientName } from './link.js';
 import { errorOf, unknownOutcomeError } from './problem.js';
 
 export class Engines {
@@ -19,7 +19,12 @@ export class Engines {
     let engine = this.#engines.get(database);
     // A client ends for good if, for example, another cluster takes over its addresses.
     if (!engine || engine.signal.aborted) {
-      engine = new Engine({ platform: realPlatform(Connection.open), addresses: [address], database });
+      engine = new Engine({
+        platform: realPlatform(Connection.open),
+        addresses: [address],
+        database,
+        clientName: pageClientName,
+      });
       this.#engines.set(database, engine);
     }
     try {

@@ -74,6 +74,16 @@ export async function readFolders(link: Link, prefix: Bytes): Promise<Requests['
   return { folders: [...folders].slice(0, maxFolders), isCut: from !== null || folders.size > maxFolders };
 }
 
+/** Those of the keys that belong to a lease of etcd's API. Only a node with a history can have any. */
+export async function leasedAmong(link: Link, keys: readonly Bytes[]): Promise<Set<Bytes>> {
+  if (keys.length === 0 || link.address.database) return new Set();
+  const leased = await link.read<Bytes[]>('HISTORY', 'LEASED', ...keys).catch(async (error: unknown) => {
+    if (hasReplyCode(error, 'denied') && !(await link.read<{ history?: unknown }>('STATUS')).history) return [];
+    throw error;
+  });
+  return new Set(leased);
+}
+
 /** Reads each key's type, size, TTL and preview. Omits keys that vanish or change type meanwhile. */
 async function readRows(link: Link, keys: readonly Bytes[]): Promise<KeyRow[]> {
   const types = await Promise.all(keys.map((key) => link.read<KeyType | 'none'>('TYPE', key)));
@@ -90,12 +100,16 @@ async function readRows(link: Link, keys: readonly Bytes[]): Promise<KeyRow[]> {
     ),
     Promise.all(typedKeys.map(({ key }) => link.read<number>('PTTL', key))),
   ]);
+  const lasting = typedKeys.flatMap(({ key, type }, i) => (type === 'string' && ttls[i] === -1 ? key : []));
+  const leased = await leasedAmong(link, lasting).catch((error: unknown) =>
+    hasReplyCode(error, 'denied') ? undefined : Promise.reject(error),
+  );
   return typedKeys.flatMap(({ key, type }, i) => {
     const [size, start, ttlMs] = [sizes[i], previews[i], ttls[i]!];
     if (size === undefined || start === undefined || ttlMs === -2) return [];
     // Drop a UTF-8 character that the truncation has split, or the preview would look binary.
     const preview = size > previewBytes ? start.replace(/[\udcc2-\udcf4][\udc80-\udcbf]{0,2}$/u, '') : start;
-    return [{ key, type, size, ttlMs: ttlMs < 0 ? null : ttlMs, preview }];
+    return [{ key, type, size, ttlMs: ttlMs < 0 ? null : ttlMs, preview, ...(leased?.has(key) && { isLeased: true }) }];
   });
 }
 
@@ -104,18 +118,19 @@ export async function readValue(link: Link, key: Bytes, cursor: string | undefin
   const { revision } = await link.read<KeyPage>('RANGE', key, `${key}\0`);
   const [row] = await readRows(link, [key]);
   if (!row) return null;
-  const { type, size, ttlMs } = row;
-  if (type !== 'string') return { key, type, size, ttlMs, revision, ...(await readElements(link, row, cursor)) };
-  if (size > maxTextBytes) return readLarge(link, row);
+  const { preview: _, ...figures } = row;
+  if (row.type !== 'string') return { ...figures, revision, ...(await readElements(link, row, cursor)) };
+  if (row.size > maxTextBytes) return readLarge(link, figures);
   const [entry] = (await link.read<{ entries: ([Bytes, number] | null)[] }>('ENTRY', key)).entries;
-  return entry ? { key, type, size, ttlMs, revision: entry[1], text: entry[0] } : null;
+  return entry ? { ...figures, revision: entry[1], text: entry[0] } : null;
 }
 
 /** Reads the start of an oversized string. Gets its revision from RANGE, because ENTRY would return the whole value. */
-async function readLarge(link: Link, { key, type, size, ttlMs }: KeyRow): Promise<Value | null> {
+async function readLarge(link: Link, figures: Omit<KeyRow, 'preview'>): Promise<Value | null> {
+  const { key } = figures;
   const { entries } = await link.read<{ entries: [Bytes, unknown, number][] }>('RANGE', key, `${key}\0`, 'REVISIONS');
   const text = await link.read<Bytes>('GETRANGE', key, 0, maxElementLength - 1);
-  return entries[0] ? { key, type, size, ttlMs, revision: entries[0][2], text, isCut: true } : null;
+  return entries[0] ? { ...figures, revision: entries[0][2], text, isCut: true } : null;
 }
 
 type Pair = readonly [Bytes, Bytes];

@@ -12,6 +12,8 @@ import { errorOf, messageOf, sentence, UiError, unknownOutcomeError } from './pr
 
 export type Args = readonly (Bytes | number)[];
 
+/** Marks the connections of the page in CLIENT LIST and the slow log. */
+export const pageClientName = 'distributed-ui';
 const connectMs = 5_000;
 /** The reply timeout. It exceeds a node's default request timeout, whose error is more informative. */
 const replyTimeoutMs = 12_000;
@@ -54,8 +56,15 @@ export class Link {
     this.#connection = undefined;
   }
 
+  async #connect(): Promise<Client> {
+    const client = await Client.connect(this.address, connectMs, replyTimeoutMs);
+    // A lost connection also fails the command that follows.
+    client.line(`CLIENT SETNAME ${pageClientName}`).catch(() => {});
+    return client;
+  }
+
   async #send<T>(args: Args, lostError: (reason: string) => UiError): Promise<T> {
-    this.#connection ??= { client: Client.connect(this.address, connectMs, replyTimeoutMs), isGivenUp: false };
+    this.#connection ??= { client: this.#connect(), isGivenUp: false };
     const connection = this.#connection;
     const fail = (error: UiError): never => {
       if (this.#connection === connection) this.#connection = undefined;

@@ -72,7 +72,11 @@ interface EntryPage {
 
 /** Reads a lock's holders and waiters. Returns undefined if its queue is empty. */
 async function readLock(link: Link, name: Bytes): Promise<Lock | undefined> {
-  const { lastHolder } = await link.read<{ lastHolder: number }>('LOCKINFO', name, 'DETAILS');
+  const { lastHolder, permits = 1 } = await link.read<{ lastHolder: number; permits?: number }>(
+    'LOCKINFO',
+    name,
+    'DETAILS',
+  );
   const queue = queuePrefix(name);
   const attempts: LockAttempt[] = [];
   const range = { from: queue, to: prefixEnd(queue), flags: ['REVISIONS'] };
@@ -94,5 +98,6 @@ async function readLock(link: Link, name: Bytes): Promise<Lock | undefined> {
     holding,
     waiters: waiters.slice(0, maxShownAttempts),
     waiting,
+    permits: permits > 1 || attempts.some((one) => one.permits) ? permits : undefined,
   };
 }

@@ -4,6 +4,7 @@ import { tableKeyOf } from '../../client/tables/open.js';
 import { type SizeSource, type Usage, UsageScan } from '../../client/usage.js';
 import { isLockKey } from '../../shared/protocol/lock-keys.js';
 import type { Bytes, Requests } from './api.js';
+import { leasedAmong } from './keys.js';
 import { type KeyPage, type Link, prefixEnd, toBuffer } from './link.js';
 import { UiError } from './problem.js';
 import { ownersOf } from './table-keys.js';
@@ -78,6 +79,10 @@ export async function deleteBatch(
   const { keys, next } = await link.read<KeyPage>('RANGE', from, prefixEnd(prefix), 'LIMIT', batchKeys);
   const owners = await ownersOf(link, keys);
   const tables = new Set(owners.filter(({ isCertain }) => isCertain).map(({ table }) => table));
-  const batch = keys.filter((key) => !isLockKey(key) && !tables.has(tableKeyOf(key)?.name ?? ''));
-  return { deleted: batch.length === 0 ? 0 : await link.write<number>('DEL', ...batch), next, owners };
+  const plain = keys.filter((key) => !isLockKey(key) && !tables.has(tableKeyOf(key)?.name ?? ''));
+  // etcd's locks and elections are leased keys like any other.
+  const leased = await leasedAmong(link, plain);
+  const batch = plain.filter((key) => !leased.has(key));
+  const deleted = batch.length === 0 ? 0 : await link.write<number>('DEL', ...batch);
+  return { deleted, leased: leased.size, next, owners };
 }

@@ -6,6 +6,7 @@
  */
 
 import type { ConsoleEntry, ConsoleEvent, ConsoleInput, ConsoleStart } from '../../apps/ui/api.js';
+import { pageClientName } from '../../apps/ui/link.js';
 import { isErrorReply } from '../../client/error-reply.js';
 import { adviceFor } from './advice.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
@@ -84,7 +85,7 @@ export class Console {
   #connect(database: number | undefined): ClusterClient {
     const show = () => this.#show();
     return new ClusterClient(
-      { ...this.#options, database },
+      { ...this.#options, database, clientName: `${pageClientName}-console` },
       {
         reply: (line) => this.#onReply(line.toString()),
         quit: () => {
@@ -156,6 +157,7 @@ export class Console {
       database,
       isAsking,
       hasLogin: this.#hasLostLogin || this.#client.authLine !== undefined,
+      userNote: this.#client.authLine ? undefined : this.#client.userNote,
       inputs: this.#inputs,
       isBusy: this.#replies < this.#entries,
     } as const;

@@ -181,6 +181,20 @@ it('over TLS, the console stays with a restricted user of AUTH when its node or 
   await run('SET other 1', 'OK');
 });
 
+it('the console does not continue as the administrator when another database has ended its AUTH', async () => {
+  await send('ACL SETUSER clerk reset on >secret ~own/* +@read +@write +@connection');
+  await openConsole();
+  await run('AUTH clerk secret', 'OK');
+  await page.getByRole('combobox', { name: 'Database' }).selectOption('1');
+  await page.waitForURL('**/?db=1#console');
+  await health('Healthy');
+  await run('ACL WHOAMI', 'your AUTH ended');
+  await run('QUIT', 'OK');
+  await page.reload();
+  await health('Healthy');
+  await run('ACL WHOAMI', '@local');
+});
+
 it('stays current and saves with eight tabs', async () => {
   const context = await page.context().browser()!.newContext();
   onTestFinished(() => context.close());

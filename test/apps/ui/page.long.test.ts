@@ -493,7 +493,7 @@ it('creates, edits and deletes a key by keyboard alone, with a visible focus', a
   await press(button('New key'));
   await hasFocus(field('Key')).waitFor();
   await keyboard.press('End');
-  for (const text of ['a', 'one']) {
+  for (const text of ['a', 'one', '']) {
     await keyboard.type(text);
     await keyboard.press('Tab');
   }

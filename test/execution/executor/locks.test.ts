@@ -311,7 +311,7 @@ it('LOCKINFO DETAILS gives the plain text of each place, and the last holder', a
   );
   const [, , , entries, ...rest] = info as RespValue[];
   expect((entries as string[][]).map((entry) => entry[3])).toEqual(['one', '', '3']);
-  expect(rest).toEqual(['lastHolder', (second as Grant)[0]]);
+  expect(rest).toEqual(['lastHolder', (second as Grant)[0], 'permits', 2]);
 });
 
 describe('ATOMIC IFHELD', () => {

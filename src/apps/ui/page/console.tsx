@@ -17,6 +17,9 @@ const unbrokenLength = 24;
 const examples = ['SET greeting hello', 'GET greeting', 'BEGIN', 'STATUS', 'HELP'];
 const lostReply = 'UNKNOWN disconnected the page lost its connection, so the command may have taken effect';
 
+/** A typed AUTH is remembered across a reload, as by another database, so that the new console waits for another. */
+const loginMark = `console login ${location.pathname}`;
+
 function useConsole(remember: (line: string) => void) {
   const [, render] = useState({});
   const { current: view } = useRef({
@@ -48,13 +51,15 @@ function useConsole(remember: (line: string) => void) {
     consoleListeners.add((event) => {
       if (event) view.state = event.state;
       else lose();
+      if (event) sessionStorage.setItem(loginMark, `${event.state.hasLogin}`);
       if (event?.entry) show(event.entry);
       render({});
     });
   }, []);
   const send = (text: string): boolean => {
-    const { transaction, database, hasLogin } = view.state;
-    const isSent = sendInput({ text, database, mayHaveTransaction: transaction !== 'none', hadLogin: hasLogin });
+    const { transaction, database } = view.state;
+    const hadLogin = sessionStorage.getItem(loginMark) === 'true';
+    const isSent = sendInput({ text, database, mayHaveTransaction: transaction !== 'none', hadLogin });
     if (isSent) view.sent++;
     render({});
     return isSent;
@@ -161,6 +166,7 @@ export function ConsoleView({ isShown, onTransaction }: Props) {
           </div>
         </div>
       )}
+      <Notice isWarning>{state.userNote && `After a failover: ${state.userNote}.`}</Notice>
       <Notice>{isUnsent && 'The page is not connected, so nothing was sent.'}</Notice>
       <form onSubmit={submit}>
         <textarea

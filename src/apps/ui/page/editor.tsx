@@ -4,12 +4,13 @@
  * button overrides the conflict. In a list, an index may then name another element, so the user chooses again.
  */
 import type { ComponentChildren } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Bytes, Edit, Element, KeyType, Value } from '../api.js';
 import { useLeaveQuestion, type View } from './address.js';
 import { Failure, failureOf, request, useAction } from './connection.js';
 import { fromInput, invisibleInBlock, quoted, toInput, unquoted } from './format.js';
 import { Block, Notice, Text, verbatim } from './parts.js';
+import { UndoHint } from './versions.js';
 
 export interface Draft {
   readonly kind: 'text' | 'element' | 'remove' | 'ttl' | 'persist' | 'delete';
@@ -106,19 +107,31 @@ export function WriteForm({ view, verb, write, canOverride, explain, onDone, onC
   );
 }
 
-/** A text area would alter a CR or a byte that is not UTF-8, so such a value is edited as a JSON string. */
+/**
+ * A text area would alter a CR or a byte that is not UTF-8, so such a value is edited as a JSON string. For any other
+ * value the user chooses, because its quotes and backslashes may be meant as they are.
+ */
 function TextField({ label, bytes, rows }: { readonly label: string; readonly bytes: Bytes; readonly rows: number }) {
   const isQuoted = invisibleInBlock.test(bytes);
+  const [hasEscapes, setHasEscapes] = useState(isQuoted);
   return (
-    <label>
-      <span>{isQuoted ? `${label}, as a JSON string because it has invisible characters` : label}</span>
-      <textarea
-        {...verbatim}
-        name={isQuoted ? 'quoted' : 'text'}
-        rows={rows}
-        defaultValue={isQuoted ? quoted(bytes) : bytes}
-      />
-    </label>
+    <>
+      <label>
+        <span>{isQuoted ? `${label}, as a JSON string because it has invisible characters` : label}</span>
+        <textarea
+          {...verbatim}
+          name={hasEscapes ? 'quoted' : 'text'}
+          rows={rows}
+          defaultValue={isQuoted ? quoted(bytes) : bytes}
+        />
+      </label>
+      {!isQuoted && (
+        <label>
+          <input type="checkbox" onChange={({ currentTarget }) => setHasEscapes(currentTarget.checked)} />
+          <span>With escapes, in double quotes</span>
+        </label>
+      )}
+    </>
   );
 }
 
@@ -159,7 +172,12 @@ function DraftFields({ draft: { kind, element, seen, typed } }: { readonly draft
   if (kind === 'text') return <TextField label="Value" bytes={seen.text ?? ''} rows={8} />;
   if (kind === 'ttl') return <SecondsField ttlMs={seen.ttlMs} />;
   if (kind === 'persist') return <p>Remove the TTL? The key will never expire.</p>;
-  if (kind === 'delete') return <p>Delete this key? That cannot be undone.</p>;
+  if (kind === 'delete')
+    return (
+      <p>
+        Delete this key? <UndoHint value={seen} />
+      </p>
+    );
   return (
     <>
       {element ? (

@@ -303,7 +303,7 @@ function Preview({ row, isInCache }: { readonly row: ListedKey; readonly isInCac
 }
 
 function KeyTable({ rows, time, recent, selected, isCached, open }: TableProps) {
-  const hasTtls = rows.some(({ ttlMs }) => ttlMs !== null);
+  const hasTtls = rows.some(({ ttlMs, isLeased }) => ttlMs !== null || isLeased);
   const revisions = new Map(recent.toReversed().map(({ key, revision }) => [key, revision]));
   return (
     <div class="scroll">
@@ -340,7 +340,9 @@ function KeyTable({ rows, time, recent, selected, isCached, open }: TableProps) 
               </td>
               <td class="number muted">{size(row.bytes)}</td>
               {hasTtls && (
-                <td class="number muted">{row.ttlMs === null ? '–' : <Ttl ttlMs={row.ttlMs} time={time} />}</td>
+                <td class="number muted">
+                  {row.ttlMs === null ? row.isLeased ? 'lease' : '–' : <Ttl ttlMs={row.ttlMs} time={time} />}
+                </td>
               )}
             </tr>
           ))}

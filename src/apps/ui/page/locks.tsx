@@ -68,7 +68,7 @@ function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number })
     </li>
   );
   const moreRow = (n: number, state: string) => n > 0 && <li class="muted">{`and ${count(n)} more ${state}`}</li>;
-  const permits = lock.holders.find((one) => one.permits)?.permits;
+  const { permits } = lock;
   return (
     <li>
       <div>

@@ -78,7 +78,8 @@ function App() {
             </a>
           ))}
         </nav>
-        <User />
+        {/* Requests go to the leader, where the page may be another user. */}
+        <User key={live.cluster.leader} />
         <select
           aria-label="Database"
           autocomplete="off"

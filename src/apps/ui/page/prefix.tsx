@@ -134,6 +134,7 @@ export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProp
   const [deleted, setDeleted] = useState<number>();
   const { reply, failure } = useUsage(prefix, isShown && deleted === undefined);
   const [owners, setOwners] = useState<readonly Owner[]>([]);
+  const [leased, setLeased] = useState(0);
   const [isFinished, setFinished] = useState(false);
   const action = useAction();
   useLeaveQuestion('Keys', () => (action.isBusy ? pendingQuestion : undefined));
@@ -145,6 +146,7 @@ export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProp
       const batch: Requests['deletePrefix']['reply'] = await request('deletePrefix', { prefix, from });
       setDeleted((old) => old! + batch.deleted);
       setOwners((old) => [...new Map([...old, ...batch.owners].map((owner) => [owner.table, owner])).values()]);
+      setLeased((old) => old + batch.leased);
       from = batch.next;
       setFinished(from === null);
     }
@@ -158,10 +160,14 @@ export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProp
       </p>
       <p role="status">
         {deleted === undefined
-          ? `This deletes all keys with this prefix in database ${database}, except those of locks and tables. ` +
-            'It cannot be undone.'
+          ? `This deletes all keys with this prefix in database ${database}, except those of locks and tables, ` +
+            "and those with a lease of etcd's API. Only strings that have a history can be brought back."
           : `Deleted ${counted(deleted, 'key')}${action.isBusy ? ' so far…' : isFinished ? '.' : ', and stopped.'}`}
       </p>
+      <Notice isWarning>
+        {leased > 0 &&
+          `Kept ${counted(leased, 'key')} with a lease of etcd's API. To end it, use etcdctl lease revoke.`}
+      </Notice>
       {owners.map((owner) =>
         owner.isCertain ? (
           <Notice isWarning>

@@ -6,7 +6,7 @@ import { WriteForm } from './editor.js';
 import { count, counted, escapes, indented, invisibleInBlock } from './format.js';
 import { Block, Empty, Figure, Loading, Notice, TableLink, Ttl, verbatim } from './parts.js';
 import { Pane } from './prefix.js';
-import { Versions } from './versions.js';
+import { UndoHint, Versions } from './versions.js';
 
 interface Props {
   readonly table: string;
@@ -106,7 +106,7 @@ function RecordForm({ table, typed, id, draft: { verb, seen }, value, refresh, o
   return (
     <WriteForm view="Tables" canOverride={Boolean(value)} {...{ verb, write, explain, onDone, onCancel }}>
       {verb === 'Delete' ? (
-        <p>Delete this record? That cannot be undone.</p>
+        <p>Delete this record? {seen && <UndoHint value={seen} />}</p>
       ) : (
         <>
           <textarea

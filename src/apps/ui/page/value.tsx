@@ -89,7 +89,17 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
         <dl>
           <Figure label="Type">{value.type}</Figure>
           <Figure label="Size">{sizeOf(value)}</Figure>
-          <Figure label="TTL">{value.ttlMs === null ? 'unlimited' : <Ttl ttlMs={value.ttlMs} time={time} />}</Figure>
+          <Figure label="TTL">
+            {value.ttlMs === null ? (
+              value.isLeased ? (
+                'etcd lease'
+              ) : (
+                'unlimited'
+              )
+            ) : (
+              <Ttl ttlMs={value.ttlMs} time={time} />
+            )}
+          </Figure>
           {value.type === 'string' && <Figure label="Revision">{value.revision}</Figure>}
           {cached && <Figure label="Cache format">{cached.format}</Figure>}
         </dl>
@@ -104,6 +114,12 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
         />
       )}
       {value && canEdit && !draft && <Actions value={value} begin={begin} />}
+      {value?.isCut && (
+        <p class="muted small">
+          A value above 1 MiB is shown in part, and cannot be edited here. Use <code>distributed get</code> and{' '}
+          <code>distributed set</code>.
+        </p>
+      )}
       {value === null && !draft && <Empty title="This key does not exist">It was deleted, or its TTL ended.</Empty>}
       {value?.text !== undefined && draft?.kind !== 'text' && (
         <div class="value">
@@ -126,7 +142,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
 
 type Begin = (kind: Draft['kind'], element?: Element) => void;
 
-function Actions({ value: { type, isCut, ttlMs }, begin }: { readonly value: Value; readonly begin: Begin }) {
+function Actions({ value: { type, isCut, ttlMs, isLeased }, begin }: { readonly value: Value; readonly begin: Begin }) {
   return (
     <div class="buttons">
       {type === 'string' && !isCut && (
@@ -139,9 +155,11 @@ function Actions({ value: { type, isCut, ttlMs }, begin }: { readonly value: Val
           Add {units[type]}
         </button>
       )}
-      <button type="button" onClick={() => begin('ttl')}>
-        Set TTL
-      </button>
+      {!isLeased && (
+        <button type="button" onClick={() => begin('ttl')}>
+          Set TTL
+        </button>
+      )}
       <button type="button" class="danger" onClick={() => begin('delete')}>
         Delete
       </button>

@@ -1,6 +1,6 @@
 /** The versions of a key or of a table's record, and the parts that the History view shares with them. */
 import { useEffect, useState } from 'preact/hooks';
-import type { Bytes, KeptValue, Stamp } from '../api.js';
+import type { Bytes, KeptValue, Stamp, Value } from '../api.js';
 import { hashOf } from './address.js';
 import { useQuery } from './connection.js';
 import { count, dateTime } from './format.js';
@@ -45,6 +45,16 @@ export const Versions = (props: Props) => (
     <VersionList {...props} />
   </Disclosure>
 );
+
+/** Says whether a deletion can be undone. A revert brings back only strings of up to 2 MiB, and no leased key. */
+export function UndoHint({ value }: { readonly value: Value }) {
+  const isRestorable = value.type === 'string' && value.size <= 2 * 1024 ** 2 && !value.isLeased;
+  const { reply } = useQuery('versions', { key: value.key }, { isActive: isRestorable });
+  if (isRestorable && !reply) return null;
+  return (
+    <>{reply?.page ? 'A revert can bring it back while its history keeps the value.' : 'That cannot be undone.'}</>
+  );
+}
 
 function VersionList({ name, revision, isShown }: Props) {
   const [cursors, setCursors] = useState<readonly string[]>([]);

@@ -101,6 +101,7 @@ export const lockCommands: Family = {
       revision,
       ['entries', places.map((place) => [place.token, place.key, place.value, textOf(place)])],
       ['lastHolder', numbered ? queue.lastHolder(queue.permitsOf(numbered)) : 0],
+      ['permits', numbered ? queue.capacity(queue.permitsOf(numbered)) : 0],
     ]);
   },
 };

@@ -85,6 +85,11 @@ export class LockQueue {
     return hasNotWaited || place.token <= this.lastHolder(permits ?? this.permitsOf(place));
   }
 
+  /** How many places hold the lock at most, for a caller with these permits. Places with fewer lower that number. */
+  capacity(permits = 1): number {
+    return this.#ranking(permits).capacity(permits);
+  }
+
   /** The highest token with which a caller with these permits holds the lock, or 0. */
   lastHolder(permits = 1): number {
     const ranking = this.#ranking(permits);
