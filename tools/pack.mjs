@@ -107,6 +107,7 @@ async function packRelease(files, { image, repository }, temporary) {
   writeFileSync(
     join(files, 'SHA256SUMS'),
     readdirSync(files)
+      .filter((name) => name.endsWith('.tgz'))
       .map((name) => `${sumOf(name)}  ${name}\n`)
       .join(''),
   );

@@ -1,24 +1,26 @@
 /** `npm run release`: checks one commit, and packs it if it passes. It starts before the install. */
 import { execFileSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { logDirectory, runLanes } from './ci/lanes.mjs';
+import { lastRecord, runCheck } from './ci/lanes.mjs';
 import { summarize } from './ci/runner.mjs';
 import { releaseCheck } from './ci/stages.mjs';
 import { summaryOf } from './ci/summary.mjs';
 
 const output = 'release';
+const directory = '.ci/logs/release';
 
 const usage = `npm run release -- [flags]
 
-Checks the committed tree, in one to two hours on two cores. If every stage passes, ${output}/ gets the tarball, the
-chart, SHA256SUMS and NOTES.md. It publishes nothing. It needs Linux, root and the Git history. The output of each
-stage is in ${logDirectory}/.
+Checks the committed tree, which must also pass .ci/run. If every stage passes, ${output}/ gets the tarball, the chart,
+SHA256SUMS and NOTES.md. It publishes nothing. It needs Debian, root and the Git history. The output of each stage is
+in ${directory}/.
 
   --bail            stop at the first stage that fails, instead of running all
+  --resume          go on after an interruption, at the same commit and with the same seed
+  --only STAGE...   run only these stages, and pack nothing
   --seed N          the first seed, to repeat an earlier run (default: a random one)
   --tag v1.2.3      refuse a version other than that of this tag
   --image NAME      HOST/NAMESPACE/NAME, the chart's default image
@@ -62,17 +64,31 @@ function notes() {
   return `${section.replace(/\[([^\]]+)\]\((?!https:)[^)]*\)/g, '$1').trim()}\n`;
 }
 
-async function release({ tag, image, repository, bail, seed = `${randomInt(10 ** 6, 2 ** 30)}` }, files) {
+/** The steps with only these stages, and the setup. */
+function restricted(steps, names) {
+  const all = steps.flat(2).map(({ name }) => name);
+  if (names.length === 0 || names.some((name) => !all.includes(name)))
+    throw new Error(`--only takes some of these stages: ${all.join(' ')}`);
+  return steps.map((lanes) => lanes.map((lane) => lane.filter(({ name, isSetup }) => isSetup || names.includes(name))));
+}
+
+async function release({ tag, image, repository, bail, resume, only, seed: chosenSeed }, names) {
+  if (names.length > 0 && !only) throw new Error(`'${names[0]}' is no flag; a stage must follow --only`);
+  const seed = chosenSeed ?? (resume ? lastRecord(directory).subject.seed : `${randomInt(10 ** 6, 2 ** 30)}`);
   if (!/^\d{1,10}$/.test(seed)) throw new Error(`--seed takes a whole number of up to ten digits, not '${seed}'`);
   const commit = checkedCommit();
   const version = checkedVersion(tag);
   for (const variable of Object.keys(process.env))
     if (testOptions.some((pattern) => pattern.test(variable))) delete process.env[variable];
-  rmSync(output, { recursive: true, force: true });
+  const files = resolve(directory, 'packed');
+  const all = releaseCheck({ seed, files, image, repository });
+  const steps = only ? restricted(all, names) : all;
+  if (!only) rmSync(output, { recursive: true, force: true });
   tell(`checking ${version} at ${commit} on Node.js ${process.versions.node}, with --seed ${seed}`);
-  const results = await runLanes(releaseCheck({ seed, files, image, repository }), bail);
-  if (summarize(results) !== 0) throw new Error(`the check has failed, so nothing is packed; see ${logDirectory}/`);
-  const summary = summaryOf(results, { commit, seed });
+  const outcome = await runCheck(steps, { directory, subject: { commit, seed, image, repository }, resume, bail });
+  if (summarize(outcome) !== 0) throw new Error(`the check has failed, so nothing is packed; see ${directory}/`);
+  if (only) return;
+  const summary = summaryOf(outcome, { commit, seed });
   console.log(`\n${summary}`);
   if (checkedCommit() !== commit) throw new Error('another commit was checked out during the check; run it again');
   writeFileSync(join(files, 'NOTES.md'), `${notes()}\n${summary}`);
@@ -80,17 +96,23 @@ async function release({ tag, image, repository, bail, seed = `${randomInt(10 **
   tell(`${output}/ has ${readdirSync(output).join(', ')}; nothing is published`);
 }
 
-const files = mkdtempSync(join(tmpdir(), 'distributed-release-'));
 try {
   const text = { type: 'string' };
   const flag = { type: 'boolean' };
-  const options = { tag: text, image: text, repository: text, seed: text, bail: flag, help: flag };
-  const { values } = parseArgs({ options });
+  const options = {
+    tag: text,
+    image: text,
+    repository: text,
+    seed: text,
+    bail: flag,
+    resume: flag,
+    only: flag,
+    help: flag,
+  };
+  const { values, positionals } = parseArgs({ options, allowPositionals: true });
   if (values.help) console.log(usage);
-  else await release(values, files);
+  else await release(values, positionals);
 } catch (error) {
   tell(error.message);
   process.exitCode = 1;
-} finally {
-  rmSync(files, { recursive: true, force: true });
 }

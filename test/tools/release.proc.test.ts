@@ -23,7 +23,7 @@ const stage = (name: string, script = 'true', report?: string) => ({
   report,
 });
 const waitFor = (file: string) => `until [ -e ${file} ]; do sleep 0.1; done`;
-const pack = stage('tarball', 'touch $FILES/a.tgz');
+const pack = stage('tarball', 'mkdir $FILES; touch $FILES/a.tgz');
 
 function repository({ preparation = [pack], lanes = [] }: Stages = {}, outdated?: string): string {
   const cwd = temporaryDirectory();
@@ -37,7 +37,7 @@ function repository({ preparation = [pack], lanes = [] }: Stages = {}, outdated?
     join(cwd, 'tools/ci/stages.mjs'),
     `export function releaseCheck({ files }) {
       process.env.FILES = files;
-      return ${JSON.stringify({ preparation, lanes })};
+      return ${JSON.stringify([...preparation.map((one) => [[one]]), lanes])};
     }`,
   );
   execFileSync('sh', ['-c', `git init -q && git add . && ${commit}`], { cwd, stdio: 'ignore' });
@@ -87,7 +87,7 @@ it('release runs its lanes side by side, keeps their output, and packs with a su
   const first = stage('first', `${waitFor('b.log')}; echo "size: $TEST_SIZE"; echo noise >&2`);
   const cwd = repository({ lanes: [[first], [stage('seeds', seeds, 'result')]] });
   expect(release(cwd, '--seed', '77')).toMatchObject({ status: 0, stdout: expect.not.stringContaining('noise') });
-  expect(readFileSync(join(cwd, '.ci/logs/first.log'), 'utf8')).toBe('size: \nnoise\n');
+  expect(readFileSync(join(cwd, '.ci/logs/release/first.log'), 'utf8')).toBe('size: \nnoise\n');
   expect(readdirSync(join(cwd, 'release'))).toEqual(['NOTES.md', 'a.tgz']);
   const notes = readFileSync(join(cwd, 'release/NOTES.md'), 'utf8');
   expect(notes).toContain(
@@ -147,6 +147,32 @@ it('an interrupted release packs nothing, even if its stage exits with 0', async
   child.kill('SIGINT');
   expect(await ended).toEqual({ status: 1, output: expect.stringContaining('a: interrupted by SIGINT') });
   expect(isPacked(cwd)).toBe(false);
+});
+
+it('release --resume keeps the seed and the packed files of the interrupted check, and refuses other flags', async () => {
+  const waiting = stage('b', `[ -e once.log ] && exit; touch once.log; ${waitFor('never')}`);
+  const cwd = repository({ lanes: [[stage('a', 'echo a >> ran.log'), waiting]] });
+  const { child, ended } = await startUntil(cwd, 'b: started');
+  await until('the stage waits', hangMs, () => existsSync(join(cwd, 'once.log')));
+  child.kill('SIGTERM');
+  await ended;
+  const { seed } = JSON.parse(readFileSync(join(cwd, '.ci/logs/release/results.json'), 'utf8')).subject;
+  expect(release(cwd, '--resume', '--seed', '5').stderr).toContain(`its seed was ${seed}, and is now 5`);
+  expect(release(cwd, '--resume', '--image', 'a/b').stderr).toContain('its image was none, and is now a/b');
+  expect(release(cwd, '--resume').status).toBe(0);
+  expect(readFileSync(join(cwd, 'ran.log'), 'utf8')).toBe('a\n');
+  expect(readdirSync(join(cwd, 'release'))).toEqual(['NOTES.md', 'a.tgz']);
+  expect(readFileSync(join(cwd, 'release/NOTES.md'), 'utf8')).toMatch(new RegExp(`seed was ${seed}\\.[^]*\\| a \\|`));
+});
+
+it('release --only runs the setup and the named stages, and packs nothing', () => {
+  const preparation = [{ ...stage('build'), isSetup: true }, pack];
+  const cwd = repository({ preparation, lanes: [[stage('a'), stage('b')], [stage('c')]] });
+  const { status, stdout } = release(cwd, '--only', 'b', 'c');
+  expect(stdout.match(/\w+(?=: started)/g)).toEqual(['build', 'b', 'c']);
+  expect([status, isPacked(cwd)]).toEqual([0, false]);
+  for (const args of [['--only'], ['--only', 'd'], ['b']])
+    expect(release(cwd, ...args)).toMatchObject({ status: 1, stdout: '', stderr: expect.stringContaining('--only') });
 });
 
 it.each([

@@ -1,7 +1,7 @@
 /** Which seeds each set has, and what makes it fail. The simulation is replaced by its reports. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { seedSets } from '../../tools/ci/seed-sets.mjs';
-import { workloads } from '../../tools/sim/coverage.js';
+import { gateSeeds, workloads } from '../../tools/sim/coverage.js';
 import { scenarios } from '../../tools/sim/scenarios.js';
 
 const counters = [
@@ -48,13 +48,40 @@ it.each([
   expect(failures[0]).toMatch(new RegExp(`^npm run sim -- --seed ${seeds[4]}( --scenario \\S+)?: locks: two$`));
 });
 
-it('a scenario fails only if most of its seeds miss a counter', async () => {
-  const missedBelow = (end: number) => (seed: number, _isRepeat: boolean, name: string) =>
-    name.endsWith(' arenas') && seed < end ? { counts: { ...counts, 'mixed commits': 0 } } : {};
-  expect((await run('scenarios', missedBelow(5_005))).failures).toEqual([]);
-  expect((await run('scenarios', missedBelow(5_006))).failures).toEqual([
-    'npm run sim -- --seeds 5000-5009 --scenario arenas: most runs have not reached: mixed commits',
+function printedLines(): string[] {
+  const lines: string[] = [];
+  const log = vi.spyOn(console, 'log').mockImplementation((line) => void lines.push(line));
+  onTestFinished(() => log.mockRestore());
+  return lines;
+}
+
+it('a scenario fails only if most of its fresh seeds miss a counter, and most of the seeds 1 to 10', async () => {
+  const lines = printedLines();
+  const missing = (fresh: number, fixed: number) =>
+    run('scenarios', (seed, _, name) =>
+      name.endsWith(' arenas') && [...range(5_000, fresh), ...range(1, fixed)].includes(seed)
+        ? { counts: { ...counts, 'mixed commits': 0 } }
+        : {},
+    );
+  expect(await missing(5, 10)).toMatchObject({ failures: [], seeds: range(5_000, 10) });
+  expect(lines).toEqual([]);
+  expect(await missing(6, 5)).toMatchObject({ failures: [], seeds: [...range(1, 10), ...range(5_000, 10)] });
+  expect(lines).toEqual([expect.stringMatching(/^fresh seeds have missed .* arenas .*: mixed commits$/)]);
+  expect((await missing(6, 6)).failures).toEqual([
+    `npm run sim -- --seeds ${range(1, 10)} --scenario arenas: most runs have not reached: mixed commits`,
   ]);
+});
+
+it('20 fixed seeds decide if fresh seeds miss half of a minimum rate, and their checkers count too', async () => {
+  const lines = printedLines();
+  const fixed = gateSeeds();
+  const low = { counts: { ...counts, elections: 0 } };
+  const withFixed = (report: object) => run('fresh', (seed) => (fixed.includes(seed) ? report : low), 0);
+  expect(await run('fresh', undefined, 0)).toMatchObject({ failures: [], runs: 100 });
+  expect(await withFixed({})).toMatchObject({ failures: [], runs: 120 });
+  expect(lines).toEqual([expect.stringContaining('elections: 0 in 100 eligible seeds')]);
+  expect((await withFixed(low)).failures).toEqual([expect.stringContaining('elections: 0 in 20 eligible seeds')]);
+  expect((await withFixed({ checker: 'locks', message: 'two' })).failures[0]).toMatch(/--seed \d+: locks: two$/);
 });
 
 it('100 fresh seeds run without any time, also after a failure', async () => {

@@ -1,23 +1,27 @@
 /**
- * Runs stages and prints their summary. Only tests count as passed, but every kind of failure counts as failed.
+ * Runs a stage, and prints the summary of stages. Only tests count as passed, but every kind of failure as failed.
  *
- * A stage has a `name` and a `command`, and optionally `env`, `timeout`, a `log` file for its output, and `report`,
- * which names the kind of JSON file that the command writes.
+ * A stage has a `name` and a `command`, and optionally `env`, and `report`, which names the kind of JSON file that the
+ * command writes. One with `isSetup` installs or builds what is missing, so every run needs it.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
+import { closeSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** This timeout only catches a hung stage; it is not a performance check. */
-const defaultTimeout = '45m';
+/** This only ends a stage that hangs. A stage under `nice` gets little time on a busy machine. */
+const timeout = '90m';
+
+const slowest = (items, count) => items.toSorted((a, b) => b.ms - a.ms).slice(0, count);
 
 function readTests({ testResults, numPassedTests }) {
   const failures = [];
+  const cases = [];
   const files = testResults.map((file) => {
     const name = relative('.', file.name);
+    for (const { fullName, duration } of file.assertionResults)
+      if (duration) cases.push({ name: `${name}: ${fullName}`, ms: duration });
     // A test stays pending if its worker dies.
     const failed = file.assertionResults.filter(({ status }) => status === 'failed' || status === 'pending');
     for (const test of failed) failures.push(`${name}: ${test.fullName} (${test.status})`);
@@ -25,7 +29,7 @@ function readTests({ testResults, numPassedTests }) {
     return { name, ms: file.endTime - file.startTime };
   });
   if (numPassedTests === 0 && failures.length === 0) failures.push('no test ran');
-  return { tests: numPassedTests, files, failures };
+  return { tests: numPassedTests, files, cases, failures };
 }
 
 function readBugs(verdicts) {
@@ -44,15 +48,18 @@ const reports = {
   result: { flags: (file) => ['--json', file], read: (result) => result },
 };
 
-/** Aborts when the process is told to end. */
-export function interruption() {
-  const interrupt = new AbortController();
-  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => interrupt.abort(name));
-  return interrupt.signal;
+let countedCpuMs = 0;
+
+/** The CPU time of the children that have ended since the last call, from `cutime` and `cstime` in proc(5). */
+function takeCpuMs() {
+  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1).split(' ');
+  const before = countedCpuMs;
+  countedCpuMs = 10 * (Number(fields[13]) + Number(fields[14]));
+  return countedCpuMs - before;
 }
 
 /** Returns the exit code, or the signal that has ended the command. */
-async function execute({ command, env, timeout = defaultTimeout }, flags, output, signal) {
+async function execute({ command, env }, flags, output, signal) {
   const child = spawn('timeout', ['--verbose', '--kill-after=15', timeout, ...command, ...flags], {
     stdio: ['ignore', output, output],
     env: { ...process.env, ...env },
@@ -64,20 +71,17 @@ async function execute({ command, env, timeout = defaultTimeout }, flags, output
   return code ?? killedBy;
 }
 
-/** With `isQuiet`, the output is printed only at the end. */
-export async function runStage(stage, signal, isQuiet) {
+/** Writes the output to the file `log`. */
+export async function runStage(stage, log, signal) {
   const started = performance.now();
-  const directory = mkdtempSync(join(tmpdir(), 'distributed-ci-'));
-  const file = join(directory, 'report.json');
-  const log = stage.log ?? join(directory, 'output');
+  const file = resolve(`${log}.json`);
+  rmSync(file, { force: true });
   const report = reports[stage.report];
   // A pipe would stay open as long as any process that a test has left behind.
   const descriptor = openSync(log, 'w');
-  const isLive = !isQuiet && !stage.log;
-  if (isLive) console.log(`\n=== ${stage.name}`);
   let result = { failures: [] };
   try {
-    const code = await execute(stage, report?.flags(file) ?? [], isLive ? 'inherit' : descriptor, signal);
+    const code = await execute(stage, report?.flags(file) ?? [], descriptor, signal);
     if (report) result = report.read(JSON.parse(readFileSync(file, 'utf8')));
     if (code !== 0 && result.failures.length === 0) result.failures.push(`exited with ${code}`);
   } catch (error) {
@@ -85,9 +89,7 @@ export async function runStage(stage, signal, isQuiet) {
   }
   if (signal.aborted) result.failures.push(`interrupted by ${signal.reason}`);
   closeSync(descriptor);
-  if (isQuiet) process.stdout.write(`\n=== ${stage.name}\n${readFileSync(log, 'utf8')}`);
-  rmSync(directory, { recursive: true });
-  return { name: stage.name, ms: performance.now() - started, ...result };
+  return { name: stage.name, ms: performance.now() - started, cpuMs: takeCpuMs(), ...result };
 }
 
 export const failuresOf = (results) =>
@@ -95,29 +97,17 @@ export const failuresOf = (results) =>
 
 const sum = (results, field) => results.reduce((total, result) => total + (result[field] ?? 0), 0);
 
-/** Runs stages until one fails, and returns the results. The stages of an inner list run side by side. */
-export async function runUntilFailure(stages, signal) {
-  const results = [];
-  for (const group of stages) {
-    results.push(...(await Promise.all([group].flat().map((stage, i) => runStage(stage, signal, i > 0)))));
-    if (failuresOf(results).length > 0) break;
-  }
-  return results;
-}
-
-/** Prints the results, and returns the exit code. */
-export function summarize(results) {
-  const row = ({ name, ms }) => `${(ms / 1000).toFixed(0).padStart(5)} s  ${name}`;
-  const files = results.flatMap((stage) =>
-    (stage.files ?? []).map(({ name, ms }) => ({ name: `${stage.name}: ${name}`, ms })),
-  );
-  const failures = failuresOf(results);
+/** Prints the outcome of `runCheck`, and returns the exit code. */
+export function summarize({ results, ms, omitted }) {
+  const seconds = (time) => `${(time / 1000).toFixed(1).padStart(7)} s`;
+  const row = (one) => `${seconds(one.ms)}  ${one.name}`;
+  const all = (field) => results.flatMap((result) => result[field] ?? []);
+  const stages = [...results, { name: 'total', ms, cpuMs: sum(results, 'cpuMs') }];
+  const failures = [...failuresOf(results), ...(omitted.length > 0 ? [`not run: ${omitted.join(', ')}`] : [])];
   const sections = {
-    'slowest files': files
-      .sort((a, b) => b.ms - a.ms)
-      .slice(0, 20)
-      .map(row),
-    stages: [...results, { name: 'total', ms: performance.now() }].map(row),
+    'slowest cases': slowest(all('cases'), 40).map(row),
+    'slowest files': slowest(all('files'), 20).map(row),
+    'stages, with wall time and CPU time': stages.map((one) => `${seconds(one.ms)} ${seconds(one.cpuMs)}  ${one.name}`),
     failures,
   };
   for (const [title, lines] of Object.entries(sections))

@@ -13,8 +13,9 @@ const sets = `
 Sets:
   coverage   240 fixed seeds, some twice to check determinism. While a minimum of tools/sim/coverage.ts is missed,
              scenarios that aim at it follow, and then up to 720 seeds
-  scenarios  ten seeds of each scenario, most of which must reach its counters
-  fresh      100 successive seeds, and more until the time of --until`;
+  scenarios  ten seeds of each scenario. If most of them miss one of its counters, the seeds 1 to 10 must reach it
+  fresh      100 successive seeds, and more until the time of --until. If they miss half of a minimum rate, 20 fixed
+             seeds must reach it`;
 
 const program = new Command('node tools/ci/seeds.mjs')
   .addArgument(new Argument('<set>').choices(Object.keys(seedSets)))

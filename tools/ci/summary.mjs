@@ -9,13 +9,13 @@ function outcomeOf({ tests, seeds, hours, bugs }) {
   return bugs ? `${bugs.length} caught` : 'passed';
 }
 
-export function summaryOf(results, { commit, seed }) {
+export function summaryOf({ results, ms }, { commit, seed }) {
   const hardware = `${availableParallelism()} cores (${cpus()[0]?.model}), ${Math.round(totalmem() / 2 ** 30)} GiB`;
   const date = new Date().toISOString().slice(0, 10);
   return [
     '### Release check',
     '',
-    `Commit ${commit} passed on ${date}, in ${Math.round(performance.now() / 60_000)} minutes.`,
+    `Commit ${commit} passed on ${date}, in ${Math.round(ms / 60_000)} minutes.`,
     `The machine had ${type()}, ${hardware} and Node.js ${process.versions.node}. The first seed was ${seed}.`,
     '',
     '| stage | minutes | result |',

@@ -1,4 +1,4 @@
-/** One short sequence for the gate. differential.long.test.ts has the others. */
+/** One short sequence, whose seed the release check draws. differential.long.test.ts has the others. */
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Pair, revisionOf } from './pair.js';
 import { runSequence } from './sequence.js';
@@ -22,4 +22,6 @@ it('watches from the revision of its first read, as Patroni does', async () => {
   });
 });
 
-it('answers a random sequence as etcd 3.5 does', () => runSequence(pair, 0, 600));
+const seed = Number(process.env.ETCD_SEED ?? 0);
+
+it(`answers a random sequence as etcd 3.5 does: seed ${seed}`, () => runSequence(pair, seed, 600));

@@ -1,0 +1,3 @@
+import { testThird } from './thirds.js';
+
+testThird(1);
