@@ -1,11 +1,10 @@
 /** The website of `npm run docs`, in Chromium. */
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { type Browser, chromium } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { freePort, hangMs, Program, until } from './support/cluster.js';
+import { assertPackages } from './support/packages.js';
 import { filesUnder, read, root } from './support/sources.js';
 
 const base = '/manual/';
@@ -14,7 +13,7 @@ let browser: Browser;
 let url: string;
 
 beforeAll(async () => {
-  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'site'], { cwd: root });
+  assertPackages('site');
   const args = ['--port', `${await freePort()}`, '--base', base];
   server = new Program(args, { program: join(root, 'site/main.mjs'), cwd: root });
   await until('the site is built', 4 * hangMs, () => server.stdout.includes('the manual is at') || !!server.exit);

@@ -1,5 +1,4 @@
 /** The programs of docs/guides/service-discovery.md and docs/reference/{commands,locks}.md, against three nodes. */
-import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -7,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Cluster, freePort, Program, program, until } from '../support/cluster.js';
 import { addGuideUser } from '../support/guide-user.js';
+import { assertPackages } from '../support/packages.js';
 import { read, root } from '../support/sources.js';
 
 const guide = 'docs/guides/service-discovery.md';
@@ -14,7 +14,7 @@ let cluster: Cluster;
 let env: Record<string, string>;
 
 beforeAll(async () => {
-  execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const restPort = await freePort();
   cluster = await Cluster.start({ args: (id) => (id === 1 ? ['--rest-port', `${restPort}`] : []) });
   writeFileSync(join(cluster.directory, 'distributed'), `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"\n`, {

@@ -17,6 +17,7 @@ import {
   until,
 } from '../support/cluster.js';
 import { addGuideUser } from '../support/guide-user.js';
+import { assertPackages } from '../support/packages.js';
 import { read, root } from '../support/sources.js';
 
 const entries = JSON.parse(read('package.json')).exports;
@@ -38,7 +39,7 @@ const logins = new Map<string, Record<string, string>>();
 
 let cluster: Cluster;
 beforeAll(async () => {
-  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   cluster = await Cluster.start();
   await Promise.all(cluster.nodes.map(newestVersion));
   const { address } = await cluster.leader(60_000);

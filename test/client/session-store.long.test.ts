@@ -1,14 +1,13 @@
 /** `distributed/session` under the real express-session and @fastify/session, beside the real connect-redis. */
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type Db } from '../../src/client/client.js';
 import { sessionStore } from '../../src/client/session-store.js';
 import { newestVersion } from '../redis/server.js';
 import { Cluster, hangMs, Program, until } from '../support/cluster.js';
+import { assertPackages } from '../support/packages.js';
 import { read, root } from '../support/sources.js';
 
 let cluster: Cluster;
@@ -17,7 +16,7 @@ let urls: Record<string, string>;
 let db: Db;
 
 beforeAll(async () => {
-  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   cluster = await Cluster.start({ size: 1 });
   const node = cluster.node(1);
   await newestVersion(node);

@@ -1,14 +1,13 @@
 /** The program of docs/reference/notifications.md, with node-redis. */
-import { execFile } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { Cluster, until } from '../support/cluster.js';
+import { assertPackages } from '../support/packages.js';
 import { read, root } from '../support/sources.js';
 
 it('node-redis keeps its client-side cache correct through a failover', async () => {
-  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const { createClient } = createRequire(join(root, 'test/redis/package.json'))('redis');
   const cluster = await Cluster.start({ steady: true });
   const leader = await cluster.leader();

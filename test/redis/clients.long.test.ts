@@ -7,6 +7,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster, freePort } from '../support/cluster.js';
+import { assertPackages } from '../support/packages.js';
 import { root } from '../support/sources.js';
 import { Load, programs } from './failover/writers.js';
 import { allCommands } from './server.js';
@@ -16,7 +17,7 @@ let cluster: Cluster;
 let addresses: readonly string[];
 
 beforeAll(async () => {
-  await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   cluster = await Cluster.start();
   addresses = cluster.nodes.map(({ address }) => address);
   await allCommands(cluster.nodes[0]!);

@@ -1,21 +1,19 @@
 /** The failover detector of ioredis, with `ioredisOptions`, beside a sentinel that is slow after its restart. */
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { ioredisOptions } from '../../src/client/client.js';
 import { Cluster, hangMs, type NodePlace, until } from '../support/cluster.js';
+import { assertPackages } from '../support/packages.js';
 import { root } from '../support/sources.js';
 
-const run = promisify(execFile);
 /** The handshake and the SUBSCRIBE each have the `sentinelCommandTimeout` of `ioredisOptions`, which is a second. */
 const stallMs = 3_000;
 
-beforeAll(async () => void (await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root })));
+beforeAll(() => assertPackages('test/redis'));
 
 /** A proxy for a node. `restart` closes its connections, and holds back replies for `stallMs`. */
 async function startSentinel(node: NodePlace) {

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.js';
+import { assertPackages } from '../support/packages.js';
 import { root } from '../support/sources.js';
 import { largeCases } from './large-cases.js';
 import { newestVersion } from './server.js';
@@ -11,7 +12,7 @@ const run = promisify(execFile);
 let cluster: Cluster;
 
 beforeAll(async () => {
-  await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   cluster = await Cluster.start({ steady: true, args: ['--script-timeout', '300s'] });
   for (const node of cluster.nodes) await newestVersion(node);
 });

@@ -1,13 +1,12 @@
 /** Blocked ioredis consumers with default settings, through a graceful restart of each node. */
-import { execFileSync } from 'node:child_process';
 import { expect, it, onTestFinished } from 'vitest';
 import { Cluster, until } from '../support/cluster.js';
-import { root } from '../support/sources.js';
+import { assertPackages } from '../support/packages.js';
 import { load } from '../system/soak/packages.js';
 import { newestVersion } from './server.js';
 
 it('blocked consumers get every job once, and no error, during a rolling restart', async () => {
-  execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const { Redis } = load('ioredis');
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.stop());

@@ -5,6 +5,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { assertPackages } from '../support/packages.js';
 import '../support/encrypted.js';
 import { sendAcl } from '../../src/cli/admin/user.js';
 import { Cluster } from '../support/cluster.js';
@@ -26,7 +27,7 @@ const setUser = (...words: readonly string[]) =>
   );
 
 beforeAll(async () => {
-  await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   cluster = await Cluster.start();
   addresses = cluster.nodes.map(({ address }) => address);
   await setUser('app', 'on', '>secret', `>${token}`, '~app:*', '&app:*', '+@all', '-@dangerous');

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type NodePlace, runProgram } from '../support/cluster.js';
+import { assertPackages } from '../support/packages.js';
 import { filesUnder, read, root } from '../support/sources.js';
 import { expectFailover, faults, javaScript, program, started } from './failover/documented.js';
 import { newestVersion } from './server.js';
@@ -19,7 +20,7 @@ const bun = join(
 );
 let cluster: Cluster;
 
-beforeAll(async () => void (await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root })));
+beforeAll(() => assertPackages('test/redis'));
 
 function withCluster(size: number, ...args: readonly string[]): void {
   beforeAll(async () => {

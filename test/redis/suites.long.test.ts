@@ -8,15 +8,14 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.js';
+import { assertPackages } from '../support/packages.js';
 import { root } from '../support/sources.js';
 import { allCommands } from './server.js';
 
 const run = promisify(execFile);
 const slowClock = new URL('../support/slow-clock.mjs', import.meta.url).href;
 
-beforeAll(async () => {
-  await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
-});
+beforeAll(() => assertPackages('test/redis'));
 
 /** What a program prints. Its cluster keeps its leader and waits long for a majority, so no outcome is unknown. */
 async function printedBy(program: string, slowness = 1, variables = {}): Promise<unknown> {

@@ -1,8 +1,8 @@
 /** The real BullMQ, from the packages of test/redis. */
-import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { assertPackages } from '../../support/packages.js';
 import { root } from '../../support/sources.js';
 
 interface Queue {
@@ -27,7 +27,7 @@ export async function queueWith(
   jobs: readonly object[],
   { prefix = 'bull', db = 0 } = {},
 ) {
-  if (!library) execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  if (!library) assertPackages('test/redis');
   library ??= createRequire(join(root, 'test/redis/package.json'))('bullmq');
   const [host, port] = address.split(':');
   const options = { prefix, connection: { host, port: Number(port), db } };

@@ -7,11 +7,12 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { newestVersion } from '../../redis/server.js';
 import { Cluster, freePort, Program, removeDirectory, temporaryDirectory, until } from '../../support/cluster.js';
+import { assertPackages } from '../../support/packages.js';
 import { filesUnder, read, root } from '../../support/sources.js';
 
 let cluster: Cluster;
 beforeAll(async () => {
-  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   cluster = await Cluster.start();
 });
 afterAll(() => cluster?.stop());

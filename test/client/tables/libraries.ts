@@ -1,11 +1,11 @@
 /** zod, Valibot and ArkType, which are installed with the other libraries that people use. */
-import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { assertPackages } from '../../support/packages.js';
 import { root } from '../../support/sources.js';
 
-execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+assertPackages('test/redis');
 const { resolve } = createRequire(join(root, 'test/redis/'));
 const load = (name: string) => import(pathToFileURL(resolve(name)).href);
 

@@ -1,11 +1,9 @@
 /** FLUSHDB beside other databases, on three real nodes. `FULL_SIZE=1` flushes a million keys. */
-import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { startQueues } from '../../redis/failover/queues.js';
 import { Cluster, type NodePlace, residentBytes } from '../../support/cluster.js';
-import { root } from '../../support/sources.js';
+import { assertPackages } from '../../support/packages.js';
 
 const keys = process.env.FULL_SIZE === '1' ? 1_000_000 : 100_000;
 const batch = (from: number): string =>
@@ -25,7 +23,7 @@ async function started(...args: string[]): Promise<Cluster> {
 }
 
 it('FLUSHDB is atomic, loses no job in another database, and causes no election', async () => {
-  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const cluster = await started();
   const [flusher, reader] = [await selecting(cluster.node(1), 1), await selecting(cluster.node(2), 1)];
   const writer = await selecting(cluster.node(3), 2);

@@ -8,6 +8,7 @@ import { compileFunction, createContext } from 'node:vm';
 import { build } from 'vite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { freePort, removeDirectory, temporaryDirectory } from '../../support/cluster.js';
+import { assertPackages } from '../../support/packages.js';
 import { read, root } from '../../support/sources.js';
 
 const folder = temporaryDirectory();
@@ -119,7 +120,7 @@ it('a seed gives the same simulation under a slow module loader', async () => {
 
 describe('the tools in test/node/embed/tools', () => {
   const tool = (name: string): string => join(root, 'test/node/embed/tools/node_modules/.bin', name);
-  beforeAll(() => node(join(root, 'scripts/packages.mjs'), 'test/node/embed/tools'));
+  beforeAll(() => assertPackages('test/node/embed/tools'));
 
   it.each(['commonjs', 'node16'])('TypeScript 5.9 compiles a CommonJS program with --module %s', async (module) => {
     const program = `import { Client as Same, startNode } from 'distributed';

@@ -1,5 +1,5 @@
 /** Event streams with Python's requests, behind nginx, and with the common EventSource libraries. */
-import { execFile, execFileSync, spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
@@ -8,11 +8,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { freePort, hangMs, Program, temporaryDirectory, until } from '../../support/cluster.js';
+import { assertPackages } from '../../support/packages.js';
 import { read, root } from '../../support/sources.js';
 import { smallNode } from './small-node.js';
 import { bearer, call, open } from './support.js';
 
-execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+assertPackages('test/redis');
 const load = createRequire(join(root, 'test/redis/'));
 const awkward = 'café \u0085 \u2028 \u2029 😀';
 

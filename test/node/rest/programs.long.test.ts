@@ -11,12 +11,13 @@ import { startTestServer } from '../../../src/testing/test-server/test-server.js
 import { caBelow, certificateOf, filesOf, issuer } from '../../support/certificates.js';
 import { freePort, Program, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
 import { addGuideUser } from '../../support/guide-user.js';
+import { assertPackages } from '../../support/packages.js';
 import { read, root } from '../../support/sources.js';
 import { run } from '../../testing/test-server/support.js';
 import { call, failure, open, result } from './support.js';
 
 const cwd = join(root, 'test/redis');
-beforeAll(async () => void (await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root })));
+beforeAll(() => assertPackages('test/redis'));
 
 async function started() {
   const server = await startTestServer({ rest: true });

@@ -3,13 +3,13 @@
  * No client may fail, and small requests of each protocol must go on meanwhile. Select cases with `-t`.
  * The case with all at once needs an idle machine, because a small request has only 10 s.
  */
-import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { newestVersion } from '../../redis/server.js';
 import { Cluster, freePort, runProgram } from '../../support/cluster.js';
+import { assertPackages } from '../../support/packages.js';
 import { root } from '../../support/sources.js';
 import { besideSlowClient, slowClients } from './bystanders.js';
 import { cases, fillStore, multiplexedCases, type Ports, slowCases, withClient } from './cases.js';
@@ -30,7 +30,7 @@ let ports: Ports;
 let proxy: Awaited<ReturnType<typeof startMultiplexingProxy>>;
 
 beforeAll(async () => {
-  execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const container = `data:text/javascript,process.constrainedMemory = () => ${memoryMiB * MIB}`;
   const http = await freePort();
   const args = ['--request-timeout', '30s', '--rest-port', `${http}`];

@@ -8,7 +8,7 @@ import { faults, started } from '../../redis/failover/documented.js';
 import { Cluster, freePort, runProgram, until } from '../../support/cluster.js';
 import { networkOf, ownNetwork } from '../../support/containers.js';
 import { LineClient } from '../../support/line-client.js';
-import { root } from '../../support/sources.js';
+import { assertPackages } from '../../support/packages.js';
 import { idOf, preferredLeader, startProxy } from './haproxy.js';
 import type { Process } from './programs.js';
 
@@ -18,7 +18,7 @@ const port = await freePort();
 const httpPorts = [await freePort(), await freePort(), await freePort()];
 
 beforeAll(async () => {
-  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   cluster = await Cluster.start({ args: (id) => ['--http-port', String(httpPorts[id - 1])] });
   const backends = cluster.nodes.map(({ address }, at) => ({ address, httpPort: httpPorts[at]! }));
   proxy = await startProxy(cluster.directory, port, backends);

@@ -5,14 +5,14 @@
  * Each file in workloads/ exports `start`, a `Workload`. Each step of `task.every` is one attempt, and must reject
  * unless it was served. `npm run soak -- --help` describes the faults and the verdict.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { appendFileSync, readdirSync, renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { newestVersion } from '../../redis/server.js';
 import { Cluster, freePort } from '../../support/cluster.js';
+import { assertPackages } from '../../support/packages.js';
 import { soak } from '../../support/soak.js';
-import { root } from '../../support/sources.js';
 import { causeFaults } from './faults.js';
 import { clusterOptions, Nodes } from './nodes.js';
 import { type Running, type Scene, Task, type Workload } from './task.js';
@@ -90,7 +90,7 @@ const violationsOf = ({ name, checks }: Task): string[] =>
   [...checks].flatMap(([rule, { failures }]) => failures.slice(0, 3).map((one) => `${name}: ${rule}: ${one}`));
 
 it('all application workloads keep their invariants through faults', { timeout: maxRunMs + 300_000 }, async () => {
-  execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const restPorts = await Promise.all([1, 2, 3].map(freePort));
   const cluster = await Cluster.start(clusterOptions(restPorts));
   console.log(`logs and data folders: ${cluster.directory}`);

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -6,6 +5,7 @@ import { Dice } from '../../../core/store/dice.js';
 import { families } from '../../../redis/generators/families.js';
 import { dataCommand } from '../../../redis/random-requests.js';
 import { hangMs, until } from '../../../support/cluster.js';
+import { assertPackages } from '../../../support/packages.js';
 import { root } from '../../../support/sources.js';
 import { differences } from './contents.js';
 import { type Args, Client, Migration, start, startCluster, startRedis, withEvents } from './servers.js';
@@ -55,7 +55,7 @@ function randomCase(dice: Dice, number: number, isKept = true): Args[] {
 
 /** Programs on Redis. `stop` resolves when they write no more. */
 async function startPrograms(port: number) {
-  execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const bull: Bull = createRequire(join(root, 'test/redis/package.json'))('bullmq');
   const options = (at: number) => ({ connection: { host: '127.0.0.1', port: at, db: jobDatabase } });
   const runs: number[] = [];

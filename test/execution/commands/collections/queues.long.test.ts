@@ -1,11 +1,9 @@
 /** BullMQ, Bull and Bee-Queue, unchanged, on three nodes whose leader dies again and again. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { startQueues } from '../../../redis/failover/queues.js';
 import { newestVersion } from '../../../redis/server.js';
 import { Cluster } from '../../../support/cluster.js';
-import { root } from '../../../support/sources.js';
+import { assertPackages } from '../../../support/packages.js';
 
 /** What each package must have been seen to do. A job that has run too early would add a feature. */
 const features = {
@@ -15,7 +13,7 @@ const features = {
 };
 
 it('every acknowledged job completes while the leader dies 20 times', async () => {
-  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.stop());
   await Promise.all(cluster.nodes.map(newestVersion));

@@ -1,19 +1,19 @@
 /** test/redis/programs/cache.mjs on three nodes of 64 MiB. `CACHE_MIB=2048` runs it at full size. */
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { encodeRequest } from '../../../../src/shared/protocol/cluster.js';
 import { newestVersion } from '../../../redis/server.js';
 import { Cluster, residentBytes, until, watchOver } from '../../../support/cluster.js';
+import { assertPackages } from '../../../support/packages.js';
 import { root } from '../../../support/sources.js';
 
 const MIB = 1024 ** 2;
 const bytes = Number(process.env.CACHE_MIB ?? 205) * MIB;
 
 it('a cache accepts writes totalling many times the memory limit, while jobs, sessions and a lock survive two failovers', async () => {
-  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const cluster = await Cluster.start({ args: ['--memory-limit', '64MiB', '--election', '1500-3000'] });
   onTestFinished(() => cluster.stop());
   await newestVersion(await cluster.leader());

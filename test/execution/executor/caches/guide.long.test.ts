@@ -7,6 +7,7 @@ import { startTestServer } from '../../../../dist/testing/test-server/test-serve
 import { respRequest } from '../../../../src/shared/protocol/resp-client.js';
 import { RespConnection } from '../../../redis/play.js';
 import { Cluster, freePort, NodePlace, runProgram, until } from '../../../support/cluster.js';
+import { assertPackages } from '../../../support/packages.js';
 import { read, root } from '../../../support/sources.js';
 
 const run = promisify(execFile);
@@ -29,7 +30,7 @@ async function started(size: number, ...args: string[]): Promise<Cluster> {
 }
 
 it("the guide's example fills a cache, and no memory warning appears until non-cache data fills the memory", async () => {
-  await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  assertPackages('test/redis');
   const node = (await started(1, '--memory-limit', '8MiB')).node(1);
   expect(await cli(node, 'cache', 'add', 'pages/')).toMatchObject({
     code: 0,

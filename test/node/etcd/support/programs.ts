@@ -1,18 +1,36 @@
-/** Installs, builds and runs the programs of other projects, and loads etcd's clients for Node.js. */
-import { execFileSync } from 'node:child_process';
+/** Finds, builds and runs the programs of other projects, and loads etcd's clients for Node.js. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
+import { homedir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { hangMs, until } from '../../../support/cluster.js';
+import { assertPackages } from '../../../support/packages.js';
 import { root } from '../../../support/sources.js';
-import { Process } from '../../../system/deploy/programs.js';
+import { find, Process } from '../../../system/deploy/programs.js';
 
 const outputOf = (command: string, ...args: string[]): string =>
   execFileSync(command, args, { cwd: root, encoding: 'utf8', stdio: 'pipe', maxBuffer: 2 ** 26 }).trim();
 
-/** Installs a part if it is missing. Returns the directory of its programs. */
-export const installed = (part: 'etcd' | 'patroni' | 'python' | 'traefik' | 'kubernetes'): string =>
-  join(outputOf(join(root, 'test/node/etcd/install'), part), 'usr/bin');
+const cached = (part: string, program: string) => join(homedir(), '.cache/distributed/etcd', part, 'usr/bin', program);
+const isEtcdOnPath = () => `${spawnSync('etcd', ['--version']).stdout}`.startsWith('etcd Version: 3.5.');
+
+/** For each part of `.ci/packages`, a file that shows that it is installed. */
+const parts = {
+  etcd: () => (isEtcdOnPath() ? find('etcd') : cached('etcd', 'etcd')),
+  patroni: () => '/usr/bin/patroni',
+  python: () => '/usr/lib/python3/dist-packages/etcd3',
+  traefik: () => cached('traefik', 'traefik'),
+  kubernetes: () => cached('kubernetes', 'kube-apiserver'),
+};
+
+/** Returns the directory of a part's programs, and throws if the part is missing. */
+export function installed(part: keyof typeof parts): string {
+  const file = parts[part]();
+  if (!existsSync(file)) throw new Error(`${file} is missing; run .ci/packages ${part}`);
+  return dirname(file);
+}
 
 /** Compiles a program of one file with etcd's Go client. Returns the path of the result, which is in `directory`. */
 export function compileGo(source: string, directory: string): string {
@@ -25,7 +43,7 @@ export const packagesDirectory = join(root, 'test/apps/bench/etcd');
 
 /** Loads `etcd3` or one of its dependencies. `T` declares the part that the caller uses. */
 export function loadPackage<T>(name: string): T {
-  outputOf(process.execPath, 'scripts/packages.mjs', packagesDirectory);
+  assertPackages('test/apps/bench/etcd');
   return createRequire(join(packagesDirectory, 'package.json'))(name) as T;
 }
 
