@@ -49,11 +49,13 @@ export class RangeScan {
     this.#isSorted = order === Order.descending || target !== 0;
     // Without an order, etcd sorts only the first keys.
     const readsAll = this.#isSorted && (order !== Order.none || bounds.length > 0);
-    this.#needed = flags & Flag.countOnly ? 0 : readsAll ? Number.POSITIVE_INFINITY : this.#limit + 1;
+    // A key beyond the limit is read only for its order or bounds, because its value may be gone.
+    const extra = Number(this.#isSorted || bounds.length > 0);
+    this.#needed = flags & Flag.countOnly ? 0 : readsAll ? Number.POSITIVE_INFINITY : this.#limit + extra;
   }
 
   get hasMore(): boolean {
-    return this.#matches > this.#limit;
+    return (this.#needed === this.#limit ? this.count : this.#matches) > this.#limit;
   }
 
   /** Returns the next keys of the reply. */

@@ -27,7 +27,7 @@ export class RangeIndex<T extends { readonly range: StoredRange }> {
   /** The groups by the length of their prefix, the prefix, and their name. */
   readonly #groups = new Map<number, Map<string, Map<string, Group<T>>>>();
 
-  add(member: T): void {
+  add(member: T): Group<T> {
     const { range } = member;
     const prefix = prefixOf(range);
     const byPrefix = this.#groups.get(prefix.length) ?? new Map<string, Map<string, Group<T>>>();
@@ -35,6 +35,7 @@ export class RangeIndex<T extends { readonly range: StoredRange }> {
     const group = byName.get(nameOf(range)) ?? { range, members: new Set<T>() };
     group.members.add(member);
     this.#groups.set(prefix.length, byPrefix.set(prefix, byName.set(nameOf(range), group)));
+    return group;
   }
 
   delete(member: T): void {
