@@ -38,7 +38,7 @@ function scratchDisk({ disk, timers }: Env): Disk {
 }
 
 export class ScratchCluster {
-  readonly #nodes: NodeRuntime[] = [];
+  readonly nodes: NodeRuntime[] = [];
   readonly #listeners: Listener[] = [];
   readonly #dialled: NetSocket[] = [];
   readonly #pause: Pause;
@@ -50,40 +50,43 @@ export class ScratchCluster {
   }
 
   /** Resolves when the first node leads. */
-  async start(read: NodeOptions['read']): Promise<void> {
+  async start({ read, etcdPort }: NodeOptions): Promise<void> {
     await this.#pause();
-    const accepts: ((socket: Socket) => void)[] = [];
-    for (let i = 0; i < nodeCount; i++) {
-      const accept = (socket: Socket) => (this.#isOwn(socket) && accepts[i] ? accepts[i]!(socket) : socket.destroy());
+    const accepts = new Map<number, (socket: Socket) => void>();
+    for (let i = 0; i < (etcdPort === undefined ? nodeCount : 2 * nodeCount); i++) {
+      const accept = (socket: Socket) =>
+        this.#isOwn(socket) && accepts.has(i) ? accepts.get(i)!(socket) : socket.destroy();
       this.#listeners.push(await realEnv().network.listen(host, 0, accept));
     }
-    const peers = this.#listeners.map(({ port }, i) => ({ id: i + 1, address: `${host}:${port}` }));
+    const ports = this.#listeners.map(({ port }) => port);
+    const peers = ports.slice(0, nodeCount).map((port, i) => ({ id: i + 1, address: `${host}:${port}` }));
     const sizes = { memoryBytes: 256 * MIB, memoryLimitBytes: 16 * MIB, segmentBytes: MIB / 4 };
-    for (const [i, listener] of this.#listeners.entries()) {
+    for (let i = 0; i < nodeCount; i++) {
       await this.#pause();
       const env = realEnv();
       Object.assign(env, { disk: scratchDisk(env) });
       env.network.dial = (_host, port, connected) => this.#dial(port, connected);
-      env.network.listen = async (_host, _port, accept) => {
-        accepts[i] = accept;
-        return listener;
+      env.network.listen = async (_host, port, accept) => {
+        accepts.set(ports.indexOf(port), accept);
+        return this.#listeners[ports.indexOf(port)]!;
       };
-      const own = { id: i + 1, host, port: listener.port, peers, dataDir: '(scratch)', read, log: ignore };
-      this.#nodes.push(await startRuntime(env, { ...defaultNodeOptions, ...sizes, ...own }));
+      const place = { host, port: ports[i]!, etcdPort: ports[nodeCount + i], dataDir: '(scratch)' };
+      const own = { id: i + 1, peers, read, log: ignore };
+      this.nodes.push(await startRuntime(env, { ...defaultNodeOptions, ...sizes, ...place, ...own }));
     }
-    while (!this.#nodes.every(({ replica, links }) => replica.raft && links.up.length === nodeCount - 1))
+    while (!this.nodes.every(({ replica, links }) => replica.raft && links.up.length === nodeCount - 1))
       await this.#pause();
-    const { replica } = this.#nodes[0]!;
+    const { replica } = this.nodes[0]!;
     replica.consensus.raftForInput()!.campaign();
     replica.wake();
-    while (!this.#nodes.every(({ store }) => store.applied > 0)) await this.#pause();
+    while (!this.nodes.every(({ store }) => store.applied > 0)) await this.#pause();
   }
 
   /** Commits enough entries for a comparison of state hashes. V8 discards the code that meets its first one. */
   async passCheckpoint(): Promise<void> {
     for (let count = 0; count < checkpointEntries; count++) {
       if (count % entriesAtOnce === 0) await this.#pause();
-      this.#nodes[0]!.replica.consensus.proposeEmpty();
+      this.nodes[0]!.replica.consensus.proposeEmpty();
     }
   }
 
@@ -91,10 +94,13 @@ export class ScratchCluster {
     return this.#dialled.some((own) => !own.destroyed && remote === `${own.localAddress}:${own.localPort}`);
   }
 
+  connect(port: number, connected?: () => void): NetSocket {
+    this.#dialled.push(connect({ host, port, allowHalfOpen: true, noDelay: true }, connected));
+    return this.#dialled.at(-1)!;
+  }
+
   #dial(port: number, connected: () => void): Socket {
-    const socket = connect({ host, port, allowHalfOpen: true, noDelay: true }, connected);
-    this.#dialled.push(socket);
-    return new RealSocket(socket, `${host}:${port}`);
+    return new RealSocket(this.connect(port, connected), `${host}:${port}`);
   }
 
   /** Connects a client. Its calls reject after an error reply, which would warm the wrong code. */
@@ -122,7 +128,7 @@ export class ScratchCluster {
   }
 
   stop(): void {
-    for (const { replica } of this.#nodes) replica.fail(new Error('the warm-up has ended'));
+    for (const { replica } of this.nodes) replica.fail(new Error('the warm-up has ended'));
     for (const listener of this.#listeners) listener.close();
     for (const socket of this.#dialled) socket.destroy();
   }

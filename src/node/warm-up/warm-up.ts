@@ -85,9 +85,11 @@ async function run(node: NodeRuntime): Promise<void> {
   for (const count of [firstPasses, passes]) {
     const cluster = new ScratchCluster(pause, signal);
     try {
-      await cluster.start(node.options.read);
+      await cluster.start(node.options);
       if (count === firstPasses) await cluster.passCheckpoint();
       await rehearse(cluster, count, pause);
+      if (node.options.etcdPort !== undefined)
+        await (await import('./etcd-rehearsal.js')).rehearseEtcd(cluster, count, pause);
       if (count === passes) stoppedClusters.push(cluster);
     } finally {
       cluster.stop();
