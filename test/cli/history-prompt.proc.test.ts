@@ -46,7 +46,9 @@ it('declares, reads and reverts a history by prefix, in the selected database', 
   expect(await sent('SELECT 3\nGET config/a\n')).toBe('OK\n"new"\n');
   expect(await ask(`HISTORY DIFF config/ config0 ${revision}`)).toContain('next: (nil)');
   expect(await ask(`REVERT config/ config0 ${revision}`)).toMatch(/^\(integer\) 1\n/);
-  expect(await ask('revert config/ 2h ago')).toMatch(/^this history begins later/);
+  for (const period of ['2h ago', '2 hours ago'])
+    expect(await ask(`revert config/ ${period}`)).toMatch(/^this history begins later/);
+  expect(await ask('history diff config/ --since 1h')).toMatch(/^unknown option '--since'; history diff --help lists/);
   expect(await ask('history config/a')).toMatch(/^history takes add, list/);
 });
 

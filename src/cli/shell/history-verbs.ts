@@ -24,6 +24,16 @@ function isMoment(text: string): boolean {
 const isRange = ([from = '', to = '', revision = '']: readonly string[]): boolean =>
   /^\d+$/.test(revision) && !isMoment(to) && ![from, to].some((word) => word.startsWith('--'));
 
+/** A period needs no quotes, as in: revert config/ 2 hours ago */
+function withWholePeriods(words: readonly string[]): string[] {
+  const joined: string[] = [];
+  for (const word of words) {
+    const count = word === 'ago' && [1, 2].find((n) => isMoment(`${joined.slice(-n).join(' ')} ago`));
+    joined.push(count ? `${joined.splice(-count).join(' ')} ago` : word);
+  }
+  return joined;
+}
+
 /** The arguments for `distributed history`, or undefined if the line is for the node. */
 export function historyArgsIn(line: Buffer): string[] | undefined {
   if (!/^\s*(history|revert)(\s|$)/i.test(line.toString('latin1', 0, 64))) return undefined;
@@ -33,8 +43,7 @@ export function historyArgsIn(line: Buffer): string[] | undefined {
   const verb = word.toLowerCase();
   const hasBothForms = verb === 'diff' || args[0] === word;
   if (hasBothForms ? isRange(operands) : nodeForms.some((form) => form.verb === verb.toUpperCase())) return undefined;
-  // A period needs no quotes, as in: revert config/ 2h ago
-  return [verb, ...operands.filter((one, at) => one !== 'ago' || !/^\d[\w.]*[a-z]$/.test(operands[at - 1] ?? ''))];
+  return [verb, ...withWholePeriods(operands)];
 }
 
 const atPrompt = (text: string): string => withInvocation(text.replace(/\bdistributed (?=history )/g, ''));
@@ -50,13 +59,14 @@ export async function runHistory(
   if (args.some(isGarbled))
     return prompt.error('an argument is not UTF-8; HELP HISTORY lists the forms that take bytes');
   const program = new Command('distributed').exitOverride().configureOutput({
-    writeOut: (text) => process.stdout.write(atPrompt(text)),
+    writeOut: (text) => process.stdout.write(atPrompt(text.replace(/\s*^Exit codes:.*/ms, '\n'))),
     outputError: (text) =>
       prompt.error(
         text
           .replace(/^error: /, '')
           .trim()
-          .replaceAll('\n', ' '),
+          .replaceAll('\n', ' ')
+          .replace(/^unknown option '[^']*'$/, `$&; history ${args[0]} --help lists the options`),
       ),
   });
   const addVerb = (parent: Command, name: string) =>
