@@ -31,6 +31,7 @@ const formatTables = [
   'Op',
   'OpFlag',
   'ReplayOp',
+  'ReplayLimit',
   'Condition',
   'DeadlineCondition',
   'Effect',

@@ -73,6 +73,10 @@ export const ReplayOp = {
   fieldCount: 38,
   keepsIds: 39,
 } as const;
+export const ReplayLimit = {
+  /** Beyond this size of a replay, reads check revisions. That bounds the work that reads add for the leader. */
+  readBytes: 16 * 1024,
+} as const;
 /** Size of the TTL field, a u64 in milliseconds. */
 export const TTL_BYTES = 8;
 export const MAX_TTL_MS = 10_000_000_000_000;

@@ -82,3 +82,6 @@ export const demands = {
   flush: of('dangerous', write),
 } as const satisfies Readonly<Record<string, RequiredPermission>>;
 export type Need = keyof typeof demands;
+
+/** Why the leader refuses a command that its node has allowed. */
+export const revokedReason = 'this user no longer has the permissions for this command';

@@ -7,6 +7,8 @@ import { Violation } from './violation.js';
 
 class Model {
   readonly fields = new Map<string, number>();
+  /** The fields of a second hash, which come and go. */
+  readonly marks = new Set<string>();
   readonly list: string[] = [];
   readonly members = new Set<string>();
   /** For each string key, whether it has a TTL. */
@@ -17,6 +19,7 @@ type Effect = (model: Model, item: string) => unknown;
 
 const reads = {
   hget: ({ fields }, item) => fields.get(item)?.toString(),
+  hexists: ({ marks }, item) => Number(marks.has(item)),
   lrange: ({ list }) => list,
   sismember: ({ members }, item) => members.has(item),
   hasTtl: ({ keys }, item) => keys.get(item),
@@ -25,6 +28,8 @@ const reads = {
 
 const writes = {
   hincrby: ({ fields }, item) => fields.set(item, (fields.get(item) ?? 0) + 1).get(item),
+  hset: ({ marks }, item) => -marks.size + marks.add(item).size,
+  hdel: ({ marks }, item) => Number(marks.delete(item)),
   rpush: ({ list }, item) => void list.push(item),
   lpop: ({ list }) => list.shift(),
   sadd: ({ members }, item) => -members.size + members.add(item).size,

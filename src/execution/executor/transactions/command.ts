@@ -8,7 +8,7 @@
 
 import { isString, ValueType } from '../../../core/store/collections.js';
 import { entryOverheadBytes, type WasmTransaction } from '../../../core/store/wasm-transaction.js';
-import { ReplayOp } from '../../../shared/base/format.js';
+import { ReplayLimit, ReplayOp } from '../../../shared/base/format.js';
 import { isNamed } from '../../../shared/protocol/command-sets/command-set.js';
 import { independentOfNewIds, storingReads } from '../../../shared/protocol/command-sets/execution.js';
 import {
@@ -44,8 +44,6 @@ const repeatableReads: ReadonlySet<string> = new Set([
   ...['lindex', 'llen', 'lrange'],
   ...['xlen', 'xrange', 'xrevrange'],
 ]);
-/** Beyond this size of the replay, reads check revisions. That bounds the work that reads add for the leader. */
-const maxReplayBytesForReads = 16 * 1024;
 
 export interface CommandContext {
   readonly transaction: WasmTransaction;
@@ -109,7 +107,7 @@ function writes(args: Args): boolean {
 
 const isShortRead = (args: Args, line: string, { operationBytes }: WasmTransaction): boolean =>
   repeatableReads.has(args[0]!.toLowerCase()) &&
-  args.reduce((sum, arg) => sum + arg.length, operationBytes + line.length) <= maxReplayBytesForReads;
+  args.reduce((sum, arg) => sum + arg.length, operationBytes + line.length) <= ReplayLimit.readBytes;
 
 /** Whether a command other than XADD is independent of the ids that a stream has just generated. */
 const ignoresNewIds = ([name, , strategy]: Args): boolean =>

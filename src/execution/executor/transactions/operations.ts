@@ -67,6 +67,7 @@ export interface RecordedCommand {
   readonly args: readonly string[];
 }
 
+/** The kernel writes the same layout for the reads that it answers (assembly/front/txn/fields.ts). */
 export function encodeCommand({ seed, date, line, args }: RecordedCommand): string {
   const writer = new Writer();
   for (const text of [String(seed), String(date), line]) writer.text(text);

@@ -19,12 +19,14 @@ import type { WorkloadContext } from '../worker.js';
 import { DbClients, noTimeout, tolerate } from './db-clients.js';
 
 const [journal, hash, list, set, prefix] = ['journal', 'journal-hash', 'journal-list', 'journal-set', 'journal/'];
+const marks = 'journal-marks';
 const items = ['a', 'b'];
 /** No key expires during a run, so the model needs no clock. */
 const ttlMs = 30 * 86_400_000;
 
 const calls: Record<OperationName, (tx: Transaction, item: string) => Promise<unknown>> = {
   hget: (tx, item) => tx.hget(hash, item),
+  hexists: (tx, item) => tx.command('HEXISTS', marks, item),
   lrange: (tx) => tx.lrange(list),
   sismember: (tx, item) => tx.sismember(set, item),
   hasTtl: (tx, item) => tx.ttl(prefix + item).then((ms) => ms && Number.isFinite(ms)),
@@ -34,6 +36,8 @@ const calls: Record<OperationName, (tx: Transaction, item: string) => Promise<un
     return keys;
   },
   hincrby: (tx, item) => tx.hincrby(hash, item),
+  hset: (tx, item) => tx.hset(marks, { [item]: '1' }),
+  hdel: (tx, item) => tx.hdel(marks, [item]),
   rpush: (tx, item) => tx.rpush(list, [item]),
   lpop: (tx) => tx.lpop(list),
   sadd: (tx, item) => tx.sadd(set, [item]),
@@ -54,7 +58,7 @@ async function requireAfter(earlierCalls: readonly Promise<unknown>[], call: Pro
 
 export class Journal {
   readonly counts = { 'journal commits': 0, 'journal reruns': 0, 'writes not awaited': 0 };
-  readonly keys = [journal, hash, list, set];
+  readonly keys = [journal, hash, marks, list, set];
   readonly #context: WorkloadContext;
   readonly #clients: DbClients;
   readonly #runs: Run[] = [];
@@ -94,7 +98,15 @@ export class Journal {
     const derived = random.chance(0.15)
       ? (['hget', 'hincrby', 'hincrby'] as const).map((name) => ({ name, item }))
       : [];
-    const awaited = [...derived, ...draw(readNames, 1, 2), ...draw(writeNames, 0, 2), ...draw(readNames, 0, 2)];
+    // A probe answers the first of these, and the second must see it.
+    const probed = random.chance(0.25) ? (['hset', random.pick(['hset', 'hdel'] as const)] as const) : [];
+    const awaited = [
+      ...derived,
+      ...probed.slice(0, random.integer(1, 2)).map((name) => ({ name, item })),
+      ...draw(readNames, 1, 2),
+      ...draw(writeNames, 0, 2),
+      ...draw(readNames, 0, 2),
+    ];
     const last = [...(random.chance(0.15) ? [{ name: 'hget', item } as const] : []), ...draw(writeNames, 0, 3)];
     return this.#transact(db, awaited, last, random.pick([30, 3_000, 3_000, 3_000, 10_000]));
   }
