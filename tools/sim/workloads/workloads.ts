@@ -8,6 +8,7 @@ import { ClientCaches } from './connect/client-caches.js';
 import { Coordination } from './connect/coordination.js';
 import { Deployments } from './connect/deployments.js';
 import { Elements } from './connect/elements.js';
+import { HotField } from './connect/hot-field.js';
 import { Jobs } from './connect/jobs.js';
 import { Journal } from './connect/journal.js';
 import { Messaging } from './connect/messaging.js';
@@ -19,6 +20,7 @@ import { Events } from './events.js';
 import { Fields } from './fields.js';
 import { Freshness } from './freshness.js';
 import { Functions } from './functions.js';
+import { Gates } from './gates.js';
 import { History } from './history.js';
 import { Large } from './large.js';
 import { Lists } from './lists.js';
@@ -79,6 +81,8 @@ function createAll(context: WorkloadContext, { seed, faults }: Plan) {
     freshness: new Freshness(context),
     functions: new Functions(context),
     history: new History(context),
+    gates: new Gates(context),
+    'hot field': new HotField(context),
     queues: new Queues(context),
     tables: new Tables(context),
   } satisfies Record<WorkloadName, Workload>;
