@@ -307,7 +307,7 @@ const rows: readonly Row[] = [
     needs: 'range',
     class: read,
     kernelOnly: true,
-    usage: 'from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [SIZES] [STALE] [FOLLOW prefix]',
+    usage: 'from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [SIZES] [STALE] [FOLLOW prefix] [TABS key]',
     summary: 'Lists a page of keys between from (inclusive) and to (exclusive; "" means no end).',
     replies:
       '{"revision":41,"keys":["key", ...],"next":"key"}; with VALUES "entries":[["key","value"], ...]; with REVISIONS ["key","value",40,-1], as for ENTRY; with SIZES ["key",64]; next: where the next page begins, or null',
@@ -464,7 +464,7 @@ export const messages = {
   delexOption: 'ERR syntax DELEX takes IFEQ and a value after the key, not \x01',
   rangeOption:
     'ERR syntax RANGE takes LIMIT and a number from 1 to 1000000, REVERSE, VALUES, REVISIONS, SIZES, STALE, ' +
-    'and FOLLOW and a prefix after the two keys, not \x01',
+    'FOLLOW and a prefix, and TABS and a key after the two keys, not \x01',
   /** Start of the reply to RANGE. The list, `pageNext`, a key and a closing brace follow. */
   pageKeys: '{"revision":\x02,"keys":',
   pageEntries: '{"revision":\x02,"entries":',
@@ -509,6 +509,9 @@ export const messages = {
   finalWritesTooLarge:
     'ERR too-large COMMIT takes 1000 arguments of up to {maxValue} bytes after WITH; nothing was written, send the writes before COMMIT',
   rangeFollow: 'ERR syntax RANGE takes FOLLOW only with a prefix and VALUES alone, and outside a transaction',
+  rangeTabs:
+    'ERR syntax RANGE takes TABS only with a key and FOLLOW, on the line protocol after REPLIES RAW; ' +
+    'omit it for the usual reply',
   rangeSizes: 'ERR syntax RANGE takes SIZES only without VALUES and REVISIONS, and outside a transaction',
   enablingDatabases: 'ERR timeout databases are being enabled, and this key begins with seven bytes 0xff; try again',
   notReached:

@@ -96,10 +96,10 @@ describe('listings', () => {
       page('"keys":["a"],"next":null'),
     ]);
     const option = (word: string) =>
-      `ERR syntax RANGE takes LIMIT and a number from 1 to 1000000, REVERSE, VALUES, REVISIONS, SIZES, STALE, and FOLLOW and a prefix after the two keys, not "${word}"`;
+      `ERR syntax RANGE takes LIMIT and a number from 1 to 1000000, REVERSE, VALUES, REVISIONS, SIZES, STALE, FOLLOW and a prefix, and TABS and a key after the two keys, not "${word}"`;
     expect(send('RANGE a b LIMIT', 'RANGE a b LIMIT 0', 'RANGE a b VALUES VALUES', 'RANGE a b 5', 'RANGE a')).toEqual([
       ...['LIMIT', '0', 'VALUES', '5'].map(option),
-      'ERR syntax usage: RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [SIZES] [STALE] [FOLLOW prefix]',
+      'ERR syntax usage: RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [SIZES] [STALE] [FOLLOW prefix] [TABS key]',
     ]);
   });
 

@@ -37,6 +37,30 @@ it('FOLLOW needs read access to its whole prefix', () =>
     }
   }));
 
+const guardOf = async (db: Db, key: string | Buffer) =>
+  (await db.command<string>('RANGE', 'i/', 'i0', 'VALUES', 'FOLLOW', 'i/', 'TABS', key)).split('\t')[1];
+
+it('TABS needs read access to its key', () =>
+  onOneNode(async ({ db: admin }, cluster) => {
+    await admin.set('exact', 'shown');
+    const { db } = await asUser(cluster, admin, 'resetkeys ~i/* %R~exact %W~written');
+    expect(await guardOf(db, 'exact')).toBe('shown');
+    for (const key of ['exactly', 'written', 'FOLLOW'])
+      expect((await rejectionOf(guardOf(db, key))).code).toBe('denied');
+  }));
+
+it('TABS stays in the database of its connection', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const other = tapped(cluster, { database: 1 }).db;
+    await Promise.all([db.set('g', 'zero'), other.set('g', 'one')]);
+    const storedKey = Buffer.from(`${'\xff'.repeat(7)}\x01g`, 'latin1');
+    expect([await guardOf(db, 'g'), await guardOf(other, 'g'), await guardOf(db, storedKey)]).toEqual([
+      'zero',
+      'one',
+      '',
+    ]);
+  }));
+
 it('FOLLOW stays in the database of its connection', () =>
   onOneNode(async ({ db }, cluster) => {
     const other = tapped(cluster, { database: 1 }).db;
