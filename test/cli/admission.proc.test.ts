@@ -43,16 +43,19 @@ it('a node from another directory is refused, and joins after the command that t
   expect((await elsewhere.start(line)).exit).toBeUndefined();
 });
 
-it.each(['dial', 'require'])("a node's certificate replaces the invitation, with --tls %s", async (mode) => {
-  const { run, start } = place();
-  const [first, second] = [await freePort(), await freePort()];
-  for (const line of ['ca', 'node 1 127.0.0.1', 'node 2 127.0.0.1']) await run(`cert ${line}`);
-  const tls = (id: number) =>
-    `--tls ${mode} --tls-ca certs/ca.pem --tls-cert certs/node-${id}.pem --tls-key certs/node-${id}.key`;
-  await start(`--port ${first} ${tls(1)}`);
-  await run('user rules default off');
-  expect((await start(`--id 2 --port ${second} --join 127.0.0.1:${first} ${tls(2)}`)).exit).toBeUndefined();
-});
+for (const mode of ['dial', 'require'])
+  it(`a node's certificate replaces the invitation, with --tls ${mode}`, {
+    tags: mode === 'dial' ? ['slow'] : [],
+  }, async () => {
+    const { run, start } = place();
+    const [first, second] = [await freePort(), await freePort()];
+    for (const line of ['ca', 'node 1 127.0.0.1', 'node 2 127.0.0.1']) await run(`cert ${line}`);
+    const tls = (id: number) =>
+      `--tls ${mode} --tls-ca certs/ca.pem --tls-cert certs/node-${id}.pem --tls-key certs/node-${id}.key`;
+    await start(`--port ${first} ${tls(1)}`);
+    await run('user rules default off');
+    expect((await start(`--id 2 --port ${second} --join 127.0.0.1:${first} ${tls(2)}`)).exit).toBeUndefined();
+  });
 
 it('up still adds a node for each new port', async () => {
   const { run, start } = place();

@@ -94,7 +94,7 @@ it("a script's own variables do not stop a node that has those settings, or coul
   expect(await start(env, ['--port', port, '--data-dir=vol'])).toBe('ready');
 });
 
-it('a directory that exists may have any name', async () => {
+it('a directory that exists may have any name', { tags: ['slow'] }, async () => {
   const { cwd, port, start } = await place();
   for (const name of ['trial #2', '$old #b']) mkdirSync(join(cwd, name));
   expect(await start({}, ['--port', port, '--data-dir', 'trial #2'])).toBe('ready');

@@ -60,7 +60,7 @@ async function withMistake(prefix: string) {
 }
 
 describe('a declaration', () => {
-  it('says that a wider one covers it, and changes no limit of that one', async () => {
+  it('says that a wider one covers it, and changes no limit of that one', { tags: ['slow'] }, async () => {
     await output('history add wide/ --keep 7d');
     const covered = has('"wide/part/" is already covered by the history of "wide/"');
     expect(await run('history add wide/part/')).toMatchObject({ code: 0, stderr: covered, stdout: has('for 7d') });
@@ -93,7 +93,7 @@ describe('a declaration', () => {
     expect(await objects('history add limits/ --keep forever')).toMatchObject([{ keepMs: 0, maxBytes: 4 << 20 }]);
   });
 
-  it('is trimmed up to a moment, and not by one that is too old or has not come', async () => {
+  it('is trimmed up to a moment, and not by one that is too old or has not come', { tags: ['slow'] }, async () => {
     const { good, a } = await withMistake('t/');
     await output('history trim t/ --before 30d');
     expect(await run(`history trim t/ --before ${a}`)).toMatchObject({
@@ -176,7 +176,9 @@ describe('reading', () => {
     expect(await run('history diff r/', '2h ago')).toMatchObject({ code: 3, stdout: '' });
   });
 
-  it("shows the versions of a table's record, which a revert restores with its indexes", async () => {
+  it("shows the versions of a table's record, which a revert restores with its indexes", {
+    tags: ['slow'],
+  }, async () => {
     await output('history add app/');
     const users = db.table(Users);
     await users.insert(userOf(1));

@@ -69,7 +69,7 @@ describe.each(pastes)('a paste %s', (_, paste) => {
     expect(await other.ask('GET x')).toBe('"100"');
   });
 
-  it('keeps its tabs, wherever a chunk ends', async () => {
+  it('keeps its tabs, wherever a chunk ends', { tags: paste === marked ? [] : ['slow'] }, async () => {
     const terminal = await open();
     // Completion would turn the key into `hash`, or the field into an option.
     await other.ask('HSET hash f v');

@@ -21,24 +21,29 @@ async function displacedClient(cluster: SimCluster, distantNodes = cluster.nodes
   return { ...client, nodeId };
 }
 
-it.each([1, 2, 3])('returns to its restarted node under load, with no failed or reordered call (seed %i)', (seed) =>
-  inCluster(
-    async (cluster) => {
-      const { db, nodeId, wires } = await displacedClient(cluster);
-      const calls: Promise<unknown[]>[] = [];
-      for (let at = 0; at < 400; at++) {
-        if (at === 140) cluster.restart(cluster.node(1));
-        const transaction = db.transaction((tx) => tx.set(`t${at}`, 'v').then(() => at));
-        calls.push(Promise.all([transaction, db.command('INCR', 'n'), db.get('n'), db.publish('news', 'x')]));
-        await cluster.sleep(50);
-      }
-      expect(await Promise.all(calls)).toEqual(calls.map((_, at) => [at, at + 1, `${at + 1}`, 0]));
-      expect(await nodeId()).toBe(1);
-      const used = wires.filter(({ heardMs }) => heardMs > Math.max(...wires.map((wire) => wire.heardMs)) - 1_000);
-      expect(new Set(used.map(({ address }) => address.host))).toEqual(new Set([cluster.node(1).host.name]));
-    },
-    { seed },
-  ));
+for (const seed of [1, 2, 3])
+  it(
+    `returns to its restarted node under load, with no failed or reordered call (seed ${seed})`,
+    { tags: seed > 1 ? ['slow'] : [] },
+    () =>
+      inCluster(
+        async (cluster) => {
+          const { db, nodeId, wires } = await displacedClient(cluster);
+          const calls: Promise<unknown[]>[] = [];
+          for (let at = 0; at < 400; at++) {
+            if (at === 140) cluster.restart(cluster.node(1));
+            const transaction = db.transaction((tx) => tx.set(`t${at}`, 'v').then(() => at));
+            calls.push(Promise.all([transaction, db.command('INCR', 'n'), db.get('n'), db.publish('news', 'x')]));
+            await cluster.sleep(50);
+          }
+          expect(await Promise.all(calls)).toEqual(calls.map((_, at) => [at, at + 1, `${at + 1}`, 0]));
+          expect(await nodeId()).toBe(1);
+          const used = wires.filter(({ heardMs }) => heardMs > Math.max(...wires.map((wire) => wire.heardMs)) - 1_000);
+          expect(new Set(used.map(({ address }) => address.host))).toEqual(new Set([cluster.node(1).host.name]));
+        },
+        { seed },
+      ),
+  );
 
 it.each(['is no nearer', 'is cut off', 'shares a network with the others'])('stays away if its node %s', (state) =>
   inCluster(async (cluster) => {

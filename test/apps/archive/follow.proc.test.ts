@@ -116,7 +116,7 @@ it.each(['a', 'b'])('backup follow of a new cluster names the latest earlier his
   expect(follower.stderr).toContain(`the earlier history, of cluster ${latest.repeat(32)}, is kept`);
 });
 
-it('backup follow takes a new base backup if the archive is moved away while it runs', async () => {
+it('backup follow takes a new base backup if the archive is moved away while it runs', { tags: ['slow'] }, async () => {
   const folder = join(cluster.directory, 'moved');
   const follower = follow(folder);
   await stored(folder);

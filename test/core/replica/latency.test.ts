@@ -87,7 +87,7 @@ async function meanOverSeeds(ids: readonly number[], run: (seed: string) => Prom
 const withoutGathering = () => vi.spyOn(Gathering.prototype, 'holds').mockReturnValue(false);
 
 describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
-  it.each([
+  for (const setting of [
     { ids: [1], roundTripMs: 1, clientsMs: 0.2 },
     { ids: [1], roundTripMs: 1, clientsMs: 1 },
     { ids: [1], roundTripMs: 5, clientsMs: 0.2 },
@@ -95,19 +95,19 @@ describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
     { ids: [2], roundTripMs: 5, clientsMs: 1 },
     { ids: [2, 3], roundTripMs: 1, clientsMs: 0.2 },
     { ids: [1, 2, 3], roundTripMs: 1, clientsMs: 0.2 },
-  ])('50 closed-loop clients have at most 1.3 times the latency of a single one: %j', async ({
-    ids,
-    roundTripMs,
-    clientsMs,
-  }) => {
-    const ratio = await meanOverSeeds(ids, async (seed) => {
-      const cluster = await start(roundTripMs, clientsMs, seed);
-      const alone: number[] = [];
-      for (const id of ids) alone.push(await waiting(cluster, [id], load, 1));
-      return (await waiting(cluster, ids, load, 50)) / mean(alone);
+  ])
+    it(`50 closed-loop clients have at most 1.3 times the latency of a single one: ${JSON.stringify(setting)}`, {
+      tags: setting.ids.length === 3 && load !== 'both' ? ['slow'] : [],
+    }, async () => {
+      const { ids, roundTripMs, clientsMs } = setting;
+      const ratio = await meanOverSeeds(ids, async (seed) => {
+        const cluster = await start(roundTripMs, clientsMs, seed);
+        const alone: number[] = [];
+        for (const id of ids) alone.push(await waiting(cluster, [id], load, 1));
+        return (await waiting(cluster, ids, load, 50)) / mean(alone);
+      });
+      expect(ratio).toBeLessThanOrEqual(1.3);
     });
-    expect(ratio).toBeLessThanOrEqual(1.3);
-  });
 
   it.each([
     { ids: [1], perMs: 1 },

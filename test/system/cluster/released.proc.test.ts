@@ -234,9 +234,7 @@ async function expectCollections({ port }: NodePlace, expected: Expected): Promi
   redis.close();
 }
 
-it.each(
-  releases.flatMap((release) => ['wasm', 'js'].map((store) => [release, store] as const)),
-)('a node opens the data directory that %s wrote, finds all its data, and accepts writes (store: %s)', async (release, store) => {
+async function expectDirectory(release: string, store: 'wasm' | 'js'): Promise<void> {
   const expected = expectedOf(release);
   const { node, status } = await open(release, store, expected.version);
   try {
@@ -268,11 +266,13 @@ it.each(
     await node.kill();
     removeDirectory(node.directory);
   }
-});
+}
 
-it.each(
-  releases.filter((release) => expectedOf(release).archivedAt),
-)('restores the archive that %s wrote', async (release) => {
+const opens = 'a node opens the data directory that %s wrote, finds all its data, and accepts writes';
+it.each(releases)(`${opens} (store: wasm)`, (release) => expectDirectory(release, 'wasm'));
+it.each(releases)(`${opens} (store: js)`, { tags: ['slow'] }, (release) => expectDirectory(release, 'js'));
+
+async function expectArchive(release: string): Promise<void> {
   const [expected, folder] = [expectedOf(release), temporaryDirectory()];
   const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
   onTestFinished(() => node.kill().then(() => removeDirectory(folder)));
@@ -290,4 +290,8 @@ it.each(
   await expectJobs(node, expected);
   await expectUserAndScript(node, expected);
   await expectCommandRules(node, expected);
-});
+}
+
+const archived = releases.filter((release) => expectedOf(release).archivedAt);
+it.each(archived.slice(0, -1))('restores the archive that %s wrote', { tags: ['slow'] }, expectArchive);
+it.each(archived.slice(-1))('restores the archive that %s wrote', expectArchive);

@@ -248,7 +248,9 @@ it('keeps a hash field whose TTL is renewed while the import lags (needs a Redis
   expect(await differences(redis, target)).toEqual({ keys: 1, different: [] });
 });
 
-it('a dry run refuses a non-empty cluster, unless its keys come from an unfinished import', async () => {
+it('a dry run refuses a non-empty cluster, unless its keys come from an unfinished import', {
+  tags: ['slow'],
+}, async () => {
   const { migration, target } = await start();
   await target.call('SET', 'foreign', 1);
   expect(await migration.run('--follow', '--dry-run')).toMatchObject(refusal('needs an empty cluster'));

@@ -41,19 +41,24 @@ function setLinks({ nodes, world }: SimCluster, conditionsOf: (a: SimNode, b: Si
 const warningsOf = async (cluster: SimCluster, nodes = cluster.nodes) =>
   memberWarnings(await Promise.all(nodes.map(async (node) => JSON.parse((await cluster.ask(node, 'STATUS'))!))));
 
+const onlyThreeInGate = (nodes: number) => ({ tags: nodes === 3 ? [] : ['slow'] });
+
 describe.each(Object.entries(slowdowns))('with %s', (_, slowdown) => {
-  it.each([
-    ['leader', 3],
-    ['follower', 3],
-    ['leader', 5],
-    ['follower', 5],
-  ] as const)('a %s of %i is named, and costs a client nothing after 10 s', async (role, nodes) => {
-    for (let seed = 1; seed <= sized(1, 10); seed++)
-      await withMembers(({ cluster, [role]: sick }) => checkRecovery(cluster, sick, () => slowdown(cluster, sick)), {
-        nodes,
-        seed,
-      });
-  });
+  for (const nodes of [3, 5])
+    it.each(['leader', 'follower'] as const)(
+      `a %s of ${nodes} is named, and costs a client nothing after 10 s`,
+      onlyThreeInGate(nodes),
+      async (role) => {
+        for (let seed = 1; seed <= sized(1, 10); seed++)
+          await withMembers(
+            ({ cluster, [role]: sick }) => checkRecovery(cluster, sick, () => slowdown(cluster, sick)),
+            {
+              nodes,
+              seed,
+            },
+          );
+      },
+    );
 });
 
 describe.each(['a slow disk', 'a hung disk'] as const)('with %s and a short log', (fault) => {
@@ -71,11 +76,13 @@ describe.each(['a slow disk', 'a hung disk'] as const)('with %s and a short log'
 });
 
 describe.each([2, 3, 5])('%i members', (nodes) => {
+  const options = onlyThreeInGate(nodes);
+
   it.each<[string, (cluster: SimCluster) => unknown]>([
     ['equally slow disks', (cluster) => cluster.nodes.map((node) => node.slowDisk(280, 320))],
     ['equally late packets', (cluster) => setLinks(cluster, () => ({ delayMs: [50, 60] }))],
     ['nothing wrong', () => {}],
-  ])('keep their leader and name nobody with %s', (_, begin) =>
+  ])('keep their leader and name nobody with %s', options, (_, begin) =>
     withMembers(
       async ({ cluster }) => {
         begin(cluster);
@@ -85,9 +92,10 @@ describe.each([2, 3, 5])('%i members', (nodes) => {
         );
       },
       { nodes },
-    ));
+    ),
+  );
 
-  it('keep their leader when the load fills its links', () =>
+  it('keep their leader when the load fills its links', options, () =>
     withMembers(
       async ({ cluster }) => {
         setLinks(cluster, () => ({ bytesPerMs: 3_000, windowBytes: 1_000_000 }));
@@ -95,26 +103,31 @@ describe.each([2, 3, 5])('%i members', (nodes) => {
         expect(handovers(cluster)).toBe(0);
       },
       { nodes, options: { electionMs: [2_000, 4_000] } },
-    ));
+    ),
+  );
 
-  it.each(['late packets', 'a slow disk', 'loss'] as const)('yield at most once each if every leader has %s', (name) =>
-    withMembers(
-      async ({ cluster }) => {
-        if (name === 'loss') setLinks(cluster, () => ({ lossChance: 0.02 }));
-        const yielded: number[] = [];
-        for (const endMs = cluster.now + sized(120_000, 890_000); cluster.now < endMs; ) {
-          const leader = await cluster.leader();
-          const attempts = countLines(leader, 'transferring');
-          const heal = name === 'loss' ? undefined : slowdowns[name](cluster, leader);
-          while (cluster.now < endMs && runtimeOf(leader).replica.raft!.role === 'leader') await write(cluster, 500);
-          heal?.();
-          if (countLines(leader, 'transferring') > attempts) yielded.push(leader.id);
-        }
-        expect(yielded).toEqual([...new Set(yielded)]);
-        if (name !== 'loss' && nodes > 2) expect(yielded).toHaveLength(nodes - 1);
-      },
-      { nodes },
-    ));
+  it.each(['late packets', 'a slow disk', 'loss'] as const)(
+    'yield at most once each if every leader has %s',
+    options,
+    (name) =>
+      withMembers(
+        async ({ cluster }) => {
+          if (name === 'loss') setLinks(cluster, () => ({ lossChance: 0.02 }));
+          const yielded: number[] = [];
+          for (const endMs = cluster.now + sized(120_000, 890_000); cluster.now < endMs; ) {
+            const leader = await cluster.leader();
+            const attempts = countLines(leader, 'transferring');
+            const heal = name === 'loss' ? undefined : slowdowns[name](cluster, leader);
+            while (cluster.now < endMs && runtimeOf(leader).replica.raft!.role === 'leader') await write(cluster, 500);
+            heal?.();
+            if (countLines(leader, 'transferring') > attempts) yielded.push(leader.id);
+          }
+          expect(yielded).toEqual([...new Set(yielded)]);
+          if (name !== 'loss' && nodes > 2) expect(yielded).toHaveLength(nodes - 1);
+        },
+        { nodes },
+      ),
+  );
 });
 
 it('a healthy cluster exchanges no vitals', () =>
