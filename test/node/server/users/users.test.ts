@@ -110,6 +110,7 @@ describe('a cluster with users', () => {
   it('ACL changes do not disconnect unaffected users, or a user whose password changes', {
     tags: ['slow'],
   }, async () => {
+    expect(await talk(admin, 'ACL SETUSER app reset on >secret ~app:* %R~shared:* +@all -@admin')).toEqual(['OK']);
     const client = cluster.client(three);
     expect(await talk(client, 'AUTH app secret', 'BEGIN', 'SET app:t 1')).toEqual(['OK', 'OK', 'OK']);
     const changes = ['ACL SETUSER other on >a ~b:* +@all', 'ACL SETUSER app >new <secret', 'ACL DELUSER other'];
