@@ -36,7 +36,7 @@ jobs:
           # The upgrade tests build the last release from its commit.
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
-      # .ci/packages takes rclone from conda-forge, because Debian's is too old.
+      # .ci/packages takes rclone, Traefik and Kubernetes from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

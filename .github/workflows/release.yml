@@ -33,7 +33,7 @@ jobs:
           # The upgrade tests build the last release from its commit.
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
-      # The check takes Helm and rclone from conda-forge.
+      # The check takes Helm, rclone and Traefik from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
