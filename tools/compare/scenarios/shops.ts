@@ -1,6 +1,6 @@
 /** An order, with one read and three writes, through each client that transactions.ts compares. */
 import type { Address } from '../../../src/client/address.js';
-import { connect } from '../../../src/client/client.js';
+import { connect, type Db } from '../../../src/client/client.js';
 import { POSTGRES_USER } from '../postgres.js';
 import { loadPackage } from '../programs.js';
 
@@ -24,11 +24,17 @@ function requireStock(stock: unknown): void {
   if (!(Number(stock) >= 1)) throw new Error('sold out');
 }
 
+const shopOn = (db: Db): Omit<Shop, 'order'> => ({
+  reset: (items) =>
+    Promise.all([db.command('FLUSHALL'), ...items.map(({ hash, field }) => db.hincrby(hash, field, initialStock))]),
+  stockOf: ({ hash, field }) => db.hget(hash, field),
+  close: () => db.close(),
+});
+
 export function throughConnect(address: Address, awaitsWrites: boolean): Shop {
   const db = connect(address);
   return {
-    reset: (items) =>
-      Promise.all([db.command('FLUSHALL'), ...items.map(({ hash, field }) => db.hincrby(hash, field, initialStock))]),
+    ...shopOn(db),
     order: (_, { hash, field }, id) =>
       db.transaction(async (tx) => {
         requireStock(await tx.hget(hash, field));
@@ -38,8 +44,21 @@ export function throughConnect(address: Address, awaitsWrites: boolean): Shop {
         if (awaitsWrites) await stored;
         await tx.rpush('outbox', [id]);
       }),
-    stockOf: ({ hash, field }) => db.hget(hash, field),
-    close: () => db.close(),
+  };
+}
+
+const orderScript = `
+  if tonumber(redis.call('HGET', KEYS[1], ARGV[1])) < 1 then return redis.error_reply('sold out') end
+  redis.call('HINCRBY', KEYS[1], ARGV[1], -1)
+  redis.call('HSET', KEYS[2], 'item', ARGV[1])
+  redis.call('RPUSH', KEYS[3], ARGV[2])`;
+
+/** The same order as a script. Scripts do not conflict, so the orders of a hot field share a commit. */
+export function throughScript(address: Address): Shop {
+  const db = connect(address);
+  return {
+    ...shopOn(db),
+    order: (_, { hash, field }, id) => db.command('EVAL', orderScript, 3, hash, `orders/${id}`, 'outbox', field, id),
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * An order transaction through `connect`, beside a replicated PostgreSQL, and beside WATCH and MULTI (shops.ts).
+ * An order transaction through `connect`, beside a replicated PostgreSQL, a script, and WATCH and MULTI (shops.ts).
  * All callers are in this process, and order items at random.
  */
 import type { Address } from '../../../src/client/address.js';
@@ -9,7 +9,15 @@ import { programVersion } from '../programs.js';
 import type { Table } from '../results.js';
 import { figure, medianRateText, spreadText } from '../text.js';
 import { measureAlternately, repeat, type Scenario, warmUp } from './scenario.js';
-import { type Item, initialStock, type Shop, throughConnect, throughIoredis, throughPg } from './shops.js';
+import {
+  type Item,
+  initialStock,
+  type Shop,
+  throughConnect,
+  throughIoredis,
+  throughPg,
+  throughScript,
+} from './shops.js';
 
 const itemsIn = (count: number, hashOf: (n: number) => string): Item[] =>
   Array.from({ length: count }, (_, n) => ({ hash: hashOf(n), field: `item${n}` }));
@@ -44,6 +52,7 @@ const baseline = side('postgres', 'SELECT FOR UPDATE', throughPg);
 const allSides = [
   side('three', 'db.transaction', (address) => throughConnect(address, true)),
   side('three', 'db.transaction, writes not awaited', (address) => throughConnect(address, false)),
+  side('three', 'a script', throughScript),
   side('three', 'WATCH and MULTI', throughIoredis),
   baseline,
   side('redisDisk', 'WATCH and MULTI', throughIoredis),
