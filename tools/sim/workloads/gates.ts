@@ -41,7 +41,7 @@ export class Gates {
     round(clients, () => {
       for (const client of clients) client.close();
       this.#context.active--;
-      this.#within(50, () => this.#repeat(node, connections, round));
+      this.#within(this.#context.restMs, () => this.#repeat(node, connections, round));
     });
   }
 
@@ -53,8 +53,8 @@ export class Gates {
     this.#send(client, [`INCR ${counter}`], ([reply]) => {
       if (!reply?.startsWith('(integer) ')) return done();
       this.#acknowledged = Math.max(this.#acknowledged, Number(reply.slice('(integer) '.length)));
-      if (times === 1) done();
-      else this.#count(client, times - 1, done);
+      if (times === 1 || this.#context.over) done();
+      else this.#within(this.#context.restMs / 2, () => this.#count(client, times - 1, done));
     });
   }
 
