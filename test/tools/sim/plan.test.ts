@@ -16,6 +16,8 @@ it('one simulation in ten uses the twin, and `--store any` changes only the stor
     'deployments',
     'elements',
     'events',
+    'gates',
+    'hot field',
     'jobs',
     'journal',
     'messaging',
