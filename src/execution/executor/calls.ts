@@ -86,13 +86,20 @@ export function callOf(sent: Submitted, scripts: Scripts, database: number): Cal
 
 /** Whether a call cannot write, so that it needs no round. */
 export function onlyReads({ program, sequenced }: Call): boolean {
-  if ('etcd' in program) return !mayWrite(program.etcd);
-  return sequenced === undefined && !('operations' in program) && partsOf(program).every(isReading);
+  switch (program.kind) {
+    case 'etcd':
+      return !mayWrite(program.request);
+    case 'replay':
+      return false;
+    case 'exec':
+    case undefined:
+      return sequenced === undefined && partsOf(program).every(isReading);
+  }
 }
 
 /** Whether a call needs no read barrier. No value of the options of LOCKINFO can be the word STALE. */
 export const acceptsStale = ({ program }: Call): boolean =>
-  'etcd' in program
+  program.kind === 'etcd'
     ? program.isSerializable === true
     : Array.isArray(program) &&
       isNamed(program[0], 'lockinfo') &&
@@ -106,7 +113,7 @@ function isReading(part: Part): boolean {
 }
 
 /** Whether a call needs a recent log time. An idle cluster must append an entry for that (see passing-time.ts). */
-export const showsTime = ({ program }: Call): boolean => 'operations' in program || partsOf(program).some(usesTime);
+export const showsTime = ({ program }: Call): boolean => program.kind === 'replay' || partsOf(program).some(usesTime);
 
 function usesTime(part: Part): boolean {
   if ('source' in part) return true;
@@ -116,6 +123,6 @@ function usesTime(part: Part): boolean {
 
 /** Returns the keys of a blocking command outside MULTI and scripts, or undefined for any other call. */
 export function blockingKeysOf({ program }: Call): Args | undefined {
-  if ('parts' in program || 'source' in program) return undefined;
+  if (program.kind !== undefined || 'source' in program) return undefined;
   return commandNamed(program[0]!)!.flags.includes('blocking') ? keysOf(program) : undefined;
 }

@@ -79,7 +79,7 @@ export function pipelinedExecOf(request: Submitted, scripts: Scripts, database: 
     if (part) parts.push(part);
     places.push(part ? undefined : command);
   }
-  return { call: parts.length > 0 ? { program: { parts }, database } : undefined, places };
+  return { call: parts.length > 0 ? { program: { kind: 'exec', parts }, database } : undefined, places };
 }
 
 /** Splits an EXEC's queued commands into program parts, and records where each reply comes from. */
@@ -155,7 +155,7 @@ export async function execOf(
     await pause();
     argsSincePause = 0;
   }
-  const call = { program: { parts }, database: client.database, watched, bulk };
+  const call: Call = { program: { kind: 'exec', parts }, database: client.database, watched, bulk };
   return { call: parts.length + watched.count > 0 ? call : undefined, places, selection };
 }
 

@@ -309,7 +309,7 @@ export class Forwarder {
 }
 
 /** Stands for an abandoned call, so that each run of a batch keeps its place among the results. */
-const noOp: Call = { program: { parts: [], etcd: ['renew', []] } };
+const noOp: Call = { program: { kind: 'etcd', request: ['renew', []] } };
 
 const isAbandoned = ({ tasks: [task] }: Run): boolean => 'program' in task! && task.isAbandoned?.() === true;
 
@@ -317,7 +317,9 @@ function beginsWithLockCommand({ run }: WaitingRun): boolean {
   const task = run.tasks[0]!;
   if (!('program' in task)) return false;
   const { program } = task;
-  return 'etcd' in program ? program.etcd[0] === 'renew' : Array.isArray(program) && lockCommands.has(program[0]);
+  return program.kind === 'etcd'
+    ? program.request[0] === 'renew'
+    : Array.isArray(program) && lockCommands.has(program[0]);
 }
 
 /** Whether a run's replies may be long. Commits are exempt: their reply exists, and they may hold a reservation. */
@@ -325,8 +327,8 @@ const mayReturnData = ({ run }: WaitingRun): boolean =>
   run.tasks.some((task) => 'program' in task && mayReplyLong(task.program));
 
 const mayReplyLong = (program: Program): boolean =>
-  'etcd' in program
-    ? returnsData(program.etcd)
+  program.kind === 'etcd'
+    ? returnsData(program.request)
     : !partsOf(program).every((part) => !('source' in part) && hasShortReply(part));
 
 /** Whether a command's reply is always short. A write that needs no read permission cannot return stored data. */

@@ -2,6 +2,7 @@
 
 import type { Identity } from '../../core/replica/users/users.js';
 import type { Sequenced } from '../../core/store/store.js';
+import { reverts } from '../../shared/protocol/command-sets/execution.js';
 import type { Denial } from '../../shared/protocol/permissions.js';
 import type { Blocked, Changes, Message } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
@@ -133,7 +134,7 @@ export interface Run {
  * Why the first unanswered task was not run:
  * - `later`: all tasks have replies, or the round ran out of time or space.
  * - `writes`: the task tried to write outside a round.
- * - `overrun`: it is too long for the main thread.
+ * - `overrun`: it is too long for the main thread, or runs only on a thread.
  * - `blocks`: it found nothing and must wait (waiting/waiters.ts).
  * - `reserved`: it writes a key that a long request has reserved (long/reservations.ts).
  */
@@ -209,11 +210,15 @@ export const watchConflictReply = new Ready('*-1\r\n');
 /** A request that runs on a worker thread. */
 export interface LongRequest extends Request, Pick<Call, 'bulk'> {}
 
-/** A transaction's replay has `parts` too: the writes that came with its COMMIT. */
-export const isExec = (program: Program): boolean =>
-  'parts' in program && !('operations' in program || 'etcd' in program);
+/** The commands and scripts of a program. Those of a replay are known only while it runs. */
+export const partsOf = (program: Program): readonly Part[] =>
+  program.kind === undefined ? [program] : program.kind === 'exec' ? program.parts : [];
 
-export const partsOf = (program: Program): readonly Part[] => ('parts' in program ? program.parts : [program]);
+export const isRevert = (program: Program): boolean => Array.isArray(program) && reverts.has(program[0]);
+
+/** Whether a program has code only for a thread (long/), which streams its writes into a chain. */
+export const needsThread = (program: Program): boolean =>
+  program.kind === 'etcd' ? program.request[0] === 'release' : isRevert(program);
 
 export const declaredKeys = (program: Program): readonly string[] =>
   partsOf(program).flatMap((part) => ('source' in part ? part.keys : keysOf(part)));

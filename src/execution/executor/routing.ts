@@ -29,7 +29,7 @@ export function route(executor: RoutingHost, client: Client, run: RunOfCalls): P
   const first = run.tasks[0]!;
   client.hasOnlyRead = !first.bulk && run.tasks.every(onlyReads);
   if (first.bulk) return beginBulk(executor, first);
-  const seemsToRead = 'etcd' in first.program && first.program.seemsToRead === true;
+  const seemsToRead = first.program.kind === 'etcd' && first.program.seemsToRead === true;
   return readOrSubmit(executor, run, seemsToRead || (!client.isBlocked && willWait(executor, first)));
 }
 

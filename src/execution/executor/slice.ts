@@ -1,13 +1,21 @@
 /** Runs calls on the main thread, in a round or behind the read barrier, in slices that let other events run. */
 
-import { reverts, revisionReaders } from '../../shared/protocol/command-sets/execution.js';
+import { revisionReaders } from '../../shared/protocol/command-sets/execution.js';
 import type { Denial } from '../../shared/protocol/permissions.js';
 import { denialOf } from '../commands/commands.js';
 import { denialOfEtcd } from '../commands/etcd/requests.js';
 import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import type { Reply } from '../commands/replies/reply.js';
-import { blockedAsTexts, type Call, type Cost, partsOf, type Stop, watchConflictReply } from './request.js';
+import {
+  blockedAsTexts,
+  type Call,
+  type Cost,
+  needsThread,
+  partsOf,
+  type Stop,
+  watchConflictReply,
+} from './request.js';
 import {
   noChanges,
   type Part,
@@ -77,7 +85,7 @@ export function runCall(
     keyspace.begin(permissions);
     return { reply: permissionsRevoked, changes: noChanges, cost: { micros: 0, hits: 0, misses: 0, denial } };
   }
-  if (Array.isArray(program) && reverts.has(program[0])) return { stop: 'overrun', details: [] };
+  if (needsThread(program)) return { stop: 'overrun', details: [] };
   const isPinned = Array.isArray(program) && revisionReaders.has(program[0]);
   const budget = shortBudget(isPinned ? withoutTimeLimit(slice.clock) : slice.clock, slice.allowance);
   const outcome = runRequest({ program, permissions, watched, answers, database, encoding }, keyspace, budget);
@@ -97,7 +105,7 @@ export function runCall(
 /** Checks a program's permissions again, because they may have changed since the front checked them. */
 export function denialOfProgram(program: Program, permissions: Allowed): Denial | undefined {
   if (permissions === 'all') return undefined;
-  if ('etcd' in program) return denialOfEtcd(permissions, program.etcd);
+  if (program.kind === 'etcd') return denialOfEtcd(permissions, program.request);
   for (const part of partsOf(program)) {
     const denials = possibleCommandsOf(part).map((args) => denialOf(permissions, args));
     if (!denials.includes(undefined)) return denials[0];

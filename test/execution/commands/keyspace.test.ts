@@ -36,7 +36,7 @@ describe('the changes of a request', () => {
       'DEL brief',
       'SET t 1 PX 50',
     ];
-    expect(done(keyspace, { parts: lines.map((line) => line.split(' ')) }).changes).toMatchObject({
+    expect(done(keyspace, { kind: 'exec', parts: lines.map((line) => line.split(' ')) }).changes).toMatchObject({
       wipes: false,
       effects: [
         { key: 'old', value: 'y', deadline: 0 },
@@ -69,6 +69,7 @@ describe('the changes of a request', () => {
   it('exclude the writes of an aborted script in an EXEC', () => {
     const ended = scriptOf("redis.call('flushall') redis.call('publish', 'c', 'm') return ('x'):rep(9e6)");
     const { reply, changes } = done(keyspaceOver(undefined, { limits: smallLimits }), {
+      kind: 'exec' as const,
       parts: [['INCR', 'a'], ended, ['INCR', 'a']],
     });
     expect(encode(reply, false)).toMatch(/^\*3\r\n:1\r\n-ERR reply of more than .*\r\n:2\r\n$/);
@@ -91,14 +92,14 @@ it('reads, listings and counts agree with a model, through writes, wipes and und
         else if (next.delete(key)) return ['DEL', key];
         return next.size === 0 ? ['FLUSHALL'] : ['DEL', key];
       });
-      done(keyspace, { parts });
+      done(keyspace, { kind: 'exec', parts });
       if (dice.once(4)) keyspace.undo();
       else model = next;
       const all = [...model].sort();
       const prefix = dice.of('a', '\xff');
       const reads = [['KEYS', '*'], ['KEYS', `${prefix}*`], ['DBSIZE'], ['EXISTS', ...names]];
       const expected = [all, all.filter((key) => key.startsWith(prefix)), all.length, all.length];
-      expect(done(keyspace, { parts: reads }).reply).toEqual(expected);
+      expect(done(keyspace, { kind: 'exec', parts: reads }).reply).toEqual(expected);
       expect(scanned(keyspace)).toEqual(all);
       expect(all.length > 0 ? all : [null]).toContain(done(keyspace, ['RANDOMKEY']).reply);
     }
@@ -185,7 +186,7 @@ it.each([
   const keyspace = keyspaceOver(new MapSource({ a: '1' }));
   const watching = (revision: number) => {
     const watched = { count: 2, checks: `\x01a${String.fromCharCode(revision)}\x06absent\0` };
-    return run(keyspace, { parts: [] }, { watched }).kind;
+    return run(keyspace, { kind: 'exec', parts: [] }, { watched }).kind;
   };
   done(keyspace, words);
   keyspace.undo();
@@ -220,8 +221,10 @@ describe('a request beyond a limit', () => {
   it('aborts its whole EXEC', () => {
     const keyspace = keyspaceOver(undefined, { limits: smallLimits });
     const commands = Array.from({ length: 40 }, (_, i) => ['SETRANGE', `${i}`, '1000000', 'x']);
-    expect(errorOf(keyspace, { parts: [['INCR', 'n'], scriptOf(fill(40))] })).toMatch(/^-EXECABORT too-large/);
-    expect(errorOf(keyspace, { parts: commands })).toMatch(/^-EXECABORT too-large/);
+    expect(errorOf(keyspace, { kind: 'exec', parts: [['INCR', 'n'], scriptOf(fill(40))] })).toMatch(
+      /^-EXECABORT too-large/,
+    );
+    expect(errorOf(keyspace, { kind: 'exec', parts: commands })).toMatch(/^-EXECABORT too-large/);
     expect(done(keyspace, ['DBSIZE']).reply).toBe(0);
   });
 });

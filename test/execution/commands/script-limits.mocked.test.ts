@@ -93,9 +93,9 @@ it.each([
 ])('an EXEC with %s moves off the main thread when it exceeds its time budget', (_, parts: readonly (readonly string[])[]) => {
   const late = new Budget(250_000, undefined, () => true);
   const keyspace = holding(longKeys);
-  expect(reply({ parts: [['SET', 'first', '1'], ...parts] }, keyspace, late)).toBe('overrun');
+  expect(reply({ kind: 'exec', parts: [['SET', 'first', '1'], ...parts] }, keyspace, late)).toBe('overrun');
   expect([keyspace.get('first'), keyspace.get('k')]).toEqual([undefined, undefined]);
-  expect(reply({ parts: [['KEYS', 'key:7k*y']] }, keyspace, late)).toBe('*1\r\n*0\r\n');
+  expect(reply({ kind: 'exec', parts: [['KEYS', 'key:7k*y']] }, keyspace, late)).toBe('*1\r\n*0\r\n');
 });
 
 /** 100 strings of 1 MB, which take no memory until they are read. */
@@ -183,8 +183,8 @@ it('the scripts of an EXEC share one step budget, and an overrun undoes only tha
   const keyspace = holding();
   const long = scriptOf("redis.call('incr', 'k') for i = 1, 15e4 do end");
   const short = () => shortBudget(stillClock);
-  expect(reply({ parts: [long] }, keyspace, short())).toBe('*1\r\n$-1\r\n');
-  expect(reply({ parts: [['incr', 'k'], long, long, ['incr', 'k']] }, keyspace, short())).toBe('overrun');
+  expect(reply({ kind: 'exec', parts: [long] }, keyspace, short())).toBe('*1\r\n$-1\r\n');
+  expect(reply({ kind: 'exec', parts: [['incr', 'k'], long, long, ['incr', 'k']] }, keyspace, short())).toBe('overrun');
   expect(keyspace.get('k')?.value).toBe('1');
 });
 
@@ -193,12 +193,12 @@ it('an EXEC that lists keys repeatedly moves off the main thread with nothing ch
   let now = 0;
   const budget = shortBudget({ monotonic: () => (now += 40), cpu: () => now });
   const parts = [['incr', 'k'], ...Array.from({ length: 100 }, () => ['keys', '*'])];
-  expect([reply({ parts }, keyspace, budget), keyspace.get('k')]).toEqual(['overrun', undefined]);
+  expect([reply({ kind: 'exec', parts }, keyspace, budget), keyspace.get('k')]).toEqual(['overrun', undefined]);
 });
 
 it('an EXEC of cheap commands stays on the main thread, even past its time budget', () => {
   const late = new Budget(250_000, undefined, () => true);
-  expect(reply({ parts: [['incr', 'k'], ['dbsize']] }, holding(), late)).toBe('*2\r\n:1\r\n:1001\r\n');
+  expect(reply({ kind: 'exec', parts: [['incr', 'k'], ['dbsize']] }, holding(), late)).toBe('*2\r\n:1\r\n:1001\r\n');
 });
 
 it('a command that overwrites many long values moves off the main thread when it exceeds its time budget', () => {
@@ -210,9 +210,9 @@ it('a command that overwrites many long values moves off the main thread when it
 
 it('an EXEC never builds a reply above the maximum string length', () => {
   const gets = Array.from({ length: 600 }, () => ['get', 'k']);
-  expect(reply({ parts: [['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets] }, holding(), threadBudget())).toMatch(
-    /^-UNKNOWN/,
-  );
+  expect(
+    reply({ kind: 'exec', parts: [['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets] }, holding(), threadBudget()),
+  ).toMatch(/^-UNKNOWN/);
 });
 
 it('the CPU time of one compilation does not count against the time budget, up to a limit', () => {
@@ -226,7 +226,7 @@ it('the CPU time of one compilation does not count against the time budget, up t
       return compile(...args);
     });
     const parts = Array.from({ length: scripts }, () => scriptOf(`return redis.call('incr', 'new${count++}')`));
-    return reply({ parts }, holding(), shortBudget({ monotonic: () => 4 * now, cpu: () => now }));
+    return reply({ kind: 'exec', parts }, holding(), shortBudget({ monotonic: () => 4 * now, cpu: () => now }));
   };
   expect([replyAfter(90, 1), replyAfter(160, 1), replyAfter(50, 2)]).toEqual(['*1\r\n:1\r\n', 'overrun', 'overrun']);
 });

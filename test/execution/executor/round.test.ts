@@ -222,7 +222,9 @@ describe('a round', () => {
   });
 
   it('fails an EXEC whose watched key was written earlier in the round', () => {
-    const exec = runOf([{ program: { parts: [['incr', 'n']] }, watched: { count: 1, checks: '\x01n\0' } }]);
+    const exec = runOf([
+      { program: { kind: 'exec', parts: [['incr', 'n']] }, watched: { count: 1, checks: '\x01n\0' } },
+    ]);
     expect(outcomes(roundWith(), batchOf(1, exec, exec, incr))).toEqual(['*1 later', '*-1 later', ':2 later']);
   });
 
@@ -238,7 +240,10 @@ describe('a round', () => {
   it('returns an EXEC to its origin node if its replies have too many values, and discards its writes', () => {
     const exec = (count: number): Run => {
       const lines = ['incr n', 'zadd z 1 a', `zrandmember z -${count} withscores`];
-      return { ...runOf([{ program: { parts: lines.map((line) => line.split(' ')) } }]), encoding: undefined };
+      return {
+        ...runOf([{ program: { kind: 'exec', parts: lines.map((line) => line.split(' ')) } }]),
+        encoding: undefined,
+      };
     };
     const [few, many, next] = outcomes(roundWith(), batchOf(1, exec(100), exec(5_000), incr));
     expect([few!.startsWith('1,1,'), many, next]).toEqual([true, 'overrun', ':2 later']);
@@ -389,6 +394,7 @@ describe('a batch', () => {
       {
         ...call,
         program: {
+          kind: 'exec' as const,
           parts: [['get', 'k'.repeat(130)], { source, keys: [], args: [], isReadOnly: true, isFunction: false }],
         },
         watched: { count: 1, checks: `\x01k${'\x80'.repeat(7)}\x02` },

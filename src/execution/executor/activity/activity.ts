@@ -26,7 +26,7 @@ export interface Denials {
 
 function contextOf({ program }: Call): DenialContext {
   if (partsOf(program).some((part) => 'source' in part)) return 'lua';
-  return 'parts' in program && !('etcd' in program) ? 'multi' : 'toplevel';
+  return program.kind === 'exec' || program.kind === 'replay' ? 'multi' : 'toplevel';
 }
 
 export class Activity {

@@ -81,7 +81,7 @@ export class Audit {
   /** Logs the flush commands that no commit has reported, such as those that have failed. */
   logUnreportedFlushes(client: Client, call: Call, reply: Reply, index?: number): void {
     const { program, sequenced } = call;
-    if (!('parts' in program ? program.parts.some(isFlush) : isFlush(program))) return;
+    if (!(program.kind === undefined ? isFlush(program) : partsOf(program).some(isFlush))) return;
     // Omit the log index for session requests: a retry is answered by a later entry than the one that flushed.
     for (const [command, outcome] of this.#unreportedFlushes(call, outcomeOf(reply)))
       this.log(client, command, outcome, outcome === 'ok' && !sequenced ? index : undefined);

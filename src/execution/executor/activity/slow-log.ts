@@ -34,9 +34,9 @@ function summaryOf(part: Part): string {
 }
 
 function argsOf({ program, sent, bulk }: Call): readonly string[] {
-  if ('operations' in program) return ['COMMIT'];
-  if ('etcd' in program) return excerptOf(wordsOf(program.etcd), excerptSize);
-  if ('parts' in program) {
+  if (program.kind === 'replay') return ['COMMIT'];
+  if (program.kind === 'etcd') return excerptOf(wordsOf(program.request), excerptSize);
+  if (program.kind === 'exec') {
     const count = bulk?.isPart?.reduce((sum, isPart) => sum + isPart, 0) ?? program.parts.length;
     return excerptOf(['EXEC', ...program.parts.slice(0, excerptSize.args).map(summaryOf)], excerptSize, 1 + count);
   }

@@ -26,9 +26,16 @@ export interface LongReport {
 
 /** The name of the command from which a call was built. */
 export function commandOf({ program, sent }: Call): string {
-  if ('etcd' in program) return `etcd|${program.etcd[0]}`;
-  if ('parts' in program) return 'operations' in program ? 'commit' : 'exec';
-  return commandNamed(sent?.args[0] ?? ('source' in program ? 'eval' : program[0]!))!.name;
+  switch (program.kind) {
+    case 'etcd':
+      return `etcd|${program.request[0]}`;
+    case 'replay':
+      return 'commit';
+    case 'exec':
+      return 'exec';
+    case undefined:
+      return commandNamed(sent?.args[0] ?? ('source' in program ? 'eval' : program[0]!))!.name;
+  }
 }
 
 class Stopwatch {

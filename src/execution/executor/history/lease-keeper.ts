@@ -148,9 +148,11 @@ export class LeaseKeeper {
     if (ended === undefined) return;
     this.#isReleasing = true;
     const client = newClient(0, replica.address, 0, 'line', { user: LOCAL_USER, isProved: true });
-    void dispatcher.executeCall(client, { program: { parts: [], etcd: ['release', leaseIn(ended)] } }).then(() => {
-      this.#isReleasing = false;
-    });
+    void dispatcher
+      .executeCall(client, { program: { kind: 'etcd', request: ['release', leaseIn(ended)] } })
+      .then(() => {
+        this.#isReleasing = false;
+      });
   }
 
   /** Passes one slice of requests to `accept`, which returns false if it has undone one. */

@@ -49,7 +49,7 @@ export function programOf({ packed, isPart, sources }: Bulk): Program {
     if (isPart[at]) parts.push(partOf(stream.take(queuedLength(stream))));
     else stream.skip(queuedLength(stream));
   }
-  return { parts };
+  return { kind: 'exec', parts };
 }
 
 /** The replies to an EXEC's commands, and their total size according to `sizeOf`. */

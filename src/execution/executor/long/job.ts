@@ -27,15 +27,7 @@ import type { Forwarder } from '../forwarder.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { ClusterCursors } from '../listing/cluster-cursors.js';
 import type { Reading } from '../reading.js';
-import {
-  isExec,
-  type LongRequest,
-  noWrites,
-  partsOf,
-  type Rechecked,
-  type Result,
-  watchConflictReply,
-} from '../request.js';
+import { type LongRequest, noWrites, partsOf, type Rechecked, type Result, watchConflictReply } from '../request.js';
 import type { Server } from '../server.js';
 import type { Attempt, Completion, ReadScope } from './attempt.js';
 import { splitReplies } from './bulk.js';
@@ -162,7 +154,9 @@ export class Job {
 
   /** The size of the reply that the client gets. An EXEC's joined text may hold both RESP2 and RESP3 encodings. */
   #sizeOf(reply: Reply): number {
-    return isExec(this.#request.program) && typeof reply === 'string' ? splitReplies(reply).bytes : sizeOf(reply);
+    return this.#request.program.kind === 'exec' && typeof reply === 'string'
+      ? splitReplies(reply).bytes
+      : sizeOf(reply);
   }
 
   #beginAttempt(now: ExecutionContext): Attempt {

@@ -15,9 +15,9 @@ export class RunFailure extends Failure {
 
   /** Returns this error, reworded for the kind of `program`: a script, command or transaction. */
   forProgram(program: Program): Failure {
-    if ('operations' in program) return new Failure(`${this.code} ${this.#reason('transaction')}; nothing was done`);
-    if ('etcd' in program) return new Failure(`${this.code} ${this.#reason('request')}; nothing was done`);
-    const code = 'parts' in program && this.code === 'ERR' ? 'EXECABORT' : this.code;
+    if (program.kind === 'replay') return new Failure(`${this.code} ${this.#reason('transaction')}; nothing was done`);
+    if (program.kind === 'etcd') return new Failure(`${this.code} ${this.#reason('request')}; nothing was done`);
+    const code = program.kind === 'exec' && this.code === 'ERR' ? 'EXECABORT' : this.code;
     return new Failure(`${code} ${this.#reason(Array.isArray(program) ? 'command' : 'script')}; nothing was done`);
   }
 }

@@ -5,7 +5,6 @@
 
 import { PinnedReader, type PinnedState } from '../../../core/store/pinned.js';
 import type { ThreadContext, ThreadTask } from '../../../shared/env/env.js';
-import { reverts } from '../../../shared/protocol/command-sets/execution.js';
 import type { Source } from '../../commands/keyspace.js';
 import { stringBytesOf } from '../../commands/limits.js';
 import { type CursorList, Cursors } from '../../commands/listing/cursors.js';
@@ -27,7 +26,7 @@ import { compileError } from '../../commands/scripts/run.js';
 import { Budget, Overrun } from '../../lua/budget.js';
 import { paidBy } from '../../lua/deferred-cost.js';
 import { packMessages } from '../batch.js';
-import { isExec } from '../request.js';
+import { isRevert } from '../request.js';
 import { permissionsRevoked } from '../run-request.js';
 import { denialOfProgram } from '../slice.js';
 import { type Attempt, type AttemptResult, attempt } from './attempt.js';
@@ -120,7 +119,7 @@ function runAttempt(input: AttemptInput, budget: Budget, context: ThreadContext)
   if (denial) return { kind: 'done', reply: pack(permissionsRevoked), messages: [], cursors: [], touched };
   const cursors = new Cursors();
   // Limit a line protocol command to the maximum line size. Scripts are exempt: they may read more than they return.
-  const isLineCommand = encoding.protocol === 'line' && !('source' in program || 'etcd' in program);
+  const isLineCommand = encoding.protocol === 'line' && !('source' in program || program.kind === 'etcd');
   const limits = { ...input.attempt.limits, ...(isLineCommand && { replyBytes: shortReplyBytes }) };
   const [preparedAttempt, source] = [{ ...input.attempt, limits, request }, sourceOf(input)];
   const retainReadSet = (reads: ReadSet): void => {
@@ -130,10 +129,9 @@ function runAttempt(input: AttemptInput, budget: Budget, context: ThreadContext)
   const nodeServices = { cursors, reportBug: (error: unknown) => void bugs.push(error) };
   const run = (): AttemptResult => {
     const { revision } = input.state;
-    if ('etcd' in program) return attemptEtcd(preparedAttempt, program, source, revision, budget);
+    if (program.kind === 'etcd') return attemptEtcd(preparedAttempt, program, source, revision, budget);
     if (isFlush(preparedAttempt)) return flush(preparedAttempt, source, budget);
-    if (Array.isArray(request.program) && reverts.has(request.program[0]))
-      return revert(preparedAttempt, source, revision, budget);
+    if (isRevert(request.program)) return revert(preparedAttempt, source, revision, budget);
     return attempt(preparedAttempt, source, nodeServices, budget, retainReadSet);
   };
   const result = run();
@@ -142,12 +140,12 @@ function runAttempt(input: AttemptInput, budget: Budget, context: ThreadContext)
   if (result.readScope) context.transfer(result.readScope.footprint.hashes);
   const { reply } = result;
   // Keep an EXEC's replies separable, because the main thread inserts the replies to node commands between them.
-  const isSeparable = isExec(program) && Array.isArray(reply);
+  const isSeparable = program.kind === 'exec' && Array.isArray(reply);
   const [firstMessage] = result.messages;
   const hasOnlyRead = !result.commit && !result.chain && !firstMessage;
   const encode = () =>
     isSeparable ? joinReplies(reply, encoding.version === 3) : encodeForClient(reply, encoding, hasOnlyRead);
-  const encodedReply = 'etcd' in program ? reply : withinMemory(budget, encode);
+  const encodedReply = program.kind === 'etcd' ? reply : withinMemory(budget, encode);
   if (encodedReply === undefined) return { kind: 'overrun', cursors: [] };
   const published: Uint8Array[] = [];
   for (const block of packMessages(result.messages)) {

@@ -77,7 +77,7 @@ export function runInTransaction(
   const slice = new Slice(withoutTimeLimit(clock));
   // As in an EXEC, a blocking command replies at once.
   const result = runCall(
-    { program: { parts: [args] }, database: client.database, answers },
+    { program: { kind: 'exec', parts: [args] }, database: client.database, answers },
     permissions,
     keyspace,
     slice,

@@ -28,9 +28,9 @@ import { commandNamed, fitsArity, integerIn, keysOf, wrongArgCount } from '../..
 import { inDatabaseOfKey, KernelWrites } from './kernel-writes.js';
 import { decodeCommand, decodeFields, type Operation, operationsIn, visibleReply } from './operations.js';
 
-/** A transaction to replay. `parts` is empty, because only the node that runs it decodes the operations. */
+/** A transaction to replay. Only the node that runs it decodes the operations. */
 export interface Replay {
-  readonly parts: readonly [];
+  readonly kind: 'replay';
   readonly operations: string;
   /** The arguments after WITH (src/shared/protocol/final-writes.ts). */
   readonly finalArgs?: readonly string[];

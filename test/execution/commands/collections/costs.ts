@@ -102,7 +102,7 @@ function filled({ fill, loaded }: Kind, size: number): RoundsOnStore {
   if (first > 0) rounds.load('key', loaded(Array.from({ length: first }, (_, i) => i)));
   for (let from = first; from < size; from += 2_500) {
     const numbers = Array.from({ length: Math.min(2_500, size - from) }, (_, i) => from + i);
-    rounds.run({ parts: fill(numbers).map((words) => words.map(String)) });
+    rounds.run({ kind: 'exec' as const, parts: fill(numbers).map((words) => words.map(String)) });
   }
   return rounds;
 }

@@ -80,7 +80,7 @@ describe('the pages of collections', () => {
     const rounds = new RoundsOnStore(newStore(), smallLimits);
     const model: Model = new Map();
     for (const [i, commands] of fc.sample(fc.array(command, { maxLength: 5 }), { seed: 1, numRuns: 400 }).entries()) {
-      rounds.run({ parts: commands.map((one) => partOf(one, model)) });
+      rounds.run({ kind: 'exec' as const, parts: commands.map((one) => partOf(one, model)) });
       rounds.freeTrash(3, i % 10 === 9 ? undefined : 1);
       const bytes = compare(rounds, model);
       if (i % 10 === 9) expect(rounds.bytes).toBe(bytes);

@@ -45,7 +45,11 @@ function assertNeedsWrite(words: Words, written: string, known: Iterable<string>
 /** The changes of a request, unless it is undone. */
 function run(keyspace: Keyspace, parts: readonly Words[], isUndone: boolean): Changes[] {
   const [only] = parts.length === 1 ? parts : [];
-  const outcome = runRequest({ program: only ?? { parts }, permissions: 'all' }, keyspace, new Budget(Infinity));
+  const outcome = runRequest(
+    { program: only ?? { kind: 'exec' as const, parts }, permissions: 'all' },
+    keyspace,
+    new Budget(Infinity),
+  );
   if (outcome.kind !== 'done') return [];
   if (only) for (const { key } of outcome.changes.effects) assertNeedsWrite(only, key, only.slice(1, 9));
   if (isUndone) keyspace.undo();

@@ -213,7 +213,7 @@ describe('a failed assertion of the tree', () => {
 
   it.each<[string, Program]>([
     ['a command', ['lpop', 'key']],
-    ['an EXEC', { parts: ['set a 1', 'lpop key'].map((line) => line.split(' ')) }],
+    ['an EXEC', { kind: 'exec' as const, parts: ['set a 1', 'lpop key'].map((line) => line.split(' ')) }],
     ['a script, despite pcall', scriptOf("redis.call('set', 'a', 1) pcall(redis.pcall, 'lpop', 'key') return 1")],
   ])('ends %s with an error, and without effects', (_, program) => {
     const outcome = runRequest({ program, permissions: 'all' }, keyspaceOver(damaged()), new Budget(1e6));

@@ -116,7 +116,7 @@ function partOf(dice: Dice, model: Model): Part {
 function request(dice: Dice, keyspace: Keyspace, before: Model): [Changes[], Model] {
   const model = new Map(before);
   const parts = dice.many(1, 4, () => partOf(dice, model));
-  const outcome = runRequest({ program: { parts }, permissions: 'all' }, keyspace, new Budget(Infinity));
+  const outcome = runRequest({ program: { kind: 'exec', parts }, permissions: 'all' }, keyspace, new Budget(Infinity));
   assert(outcome.kind === 'done');
   // Only the key that is too long refuses a request.
   if (outcome.reply instanceof Failure) assert.match(outcome.reply.text, /key/);

@@ -335,7 +335,7 @@ describe('transaction limits', () => {
   });
 
   it('the error for a replay that is aborted on a thread says "the transaction"', () => {
-    expect(endedFailure('took too long').forProgram({ parts: [], operations: '' }).text).toBe(
+    expect(endedFailure('took too long').forProgram({ kind: 'replay', operations: '' }).text).toBe(
       'ERR the transaction took too long; nothing was done',
     );
   });
