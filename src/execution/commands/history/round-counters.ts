@@ -5,6 +5,7 @@
  * Invariant: these equal what the stores will write (src/core/store/twin/history.ts).
  */
 import { type Declaration, declarationOf } from '../../../core/store/history.js';
+import { assert } from '../../../shared/base/assert.js';
 import type { Effect, Item } from '../layer.js';
 import type { Counters, HistoryReader } from './reader.js';
 
@@ -25,6 +26,7 @@ export class RoundCounters {
     let hasAny = false;
     for (const { key, oldDeadline, isLeased = false } of effects) {
       if (!declarationOf(declared, key)) continue;
+      assert((this.#written.get(key)?.revision ?? 0) <= revision, 'history: a round counts writes out of order');
       const earlier = oldDeadline === undefined ? { creation: revision, count: 0 } : this.#written.get(key);
       this.#written.set(key, { revision, creation: earlier?.creation, count: (earlier?.count ?? 0) + 1, isLeased });
       hasAny = true;
