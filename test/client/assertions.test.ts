@@ -11,9 +11,10 @@ it('a broken invariant fails the open calls, and the client goes on', () =>
       if (sequence === 3) this.lowest = 4;
       return sequence;
     });
-    const outcomes = await Promise.allSettled([db.incr('a'), db.incr('a')]);
+    const outcomes = await Promise.allSettled([db.set('a', '1'), db.set('a', '2')]);
     spy.mockRestore();
     const reason = { code: 'protocol', message: expect.stringContaining('has fenced an open write') };
     expect(outcomes).toMatchObject([{ reason }, { reason }]);
-    expect(await db.incr('a')).toBe(1);
+    await db.set('b', '3');
+    expect([await db.get('a'), await db.get('b')]).toEqual(['0', '3']);
   }));
