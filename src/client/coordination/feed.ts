@@ -145,7 +145,7 @@ class Feed {
   #sharedIndex: SubscriptionIndex | undefined;
   /** The last poll that was sent. Once it has succeeded, the node is known to have its prefixes. */
   #lastPoll: { keptPrefixes?: readonly string[] } = {};
-  #omitsValues: boolean;
+  readonly #omitsValues: boolean;
   #isRunning = false;
   #isWaiting = false;
   #mustSwitchNode = false;
@@ -210,7 +210,6 @@ class Feed {
 
   async #poll(subscriptionIndex: SubscriptionIndex, waitMs: number): Promise<void> {
     const { group } = subscriptionIndex;
-    const omitsValues = this.#omitsValues;
     try {
       const { revision, changes } = await this.#fetchChanges(lowestCursor(group), subscriptionIndex.prefixes, waitMs);
       for (const row of changes) subscriptionIndex.deliver(row);
@@ -219,10 +218,8 @@ class Feed {
         if (revision >= this.#sharedCursor || changes.length === 0) subscription.isPolledApart = false;
       }
     } catch (error) {
-      // Nodes of early releases lack NOVALUES.
-      if (omitsValues && hasCode(error, 'syntax')) this.#omitsValues = false;
       // Splitting cannot fix too many prefixes: each poll would succeed alone, then the shared one would fail again.
-      else if (group.length === 1 || hasCode(error, 'too-large')) this.#fail(group.at(-1)!, error);
+      if (group.length === 1 || hasCode(error, 'too-large')) this.#fail(group.at(-1)!, error);
       else for (const subscription of group) subscription.isPolledApart = true;
     }
   }

@@ -9,7 +9,7 @@ import { refusal } from '../../execution/commands/etcd/requests.js';
 import { type Client, newClient } from '../../execution/executor/client.js';
 import { OWN_PREFIX } from '../../shared/protocol/certificate-names.js';
 import { LOCAL_USER } from '../../shared/protocol/local-admin.js';
-import { faultOfClient } from '../server/clients/encryption.js';
+import { tlsFaultOf } from '../server/extra-ports.js';
 import type { Node } from '../server/node.js';
 import { identityOf } from '../server/users/gate.js';
 import { hostOf } from '../server/users/journal.js';
@@ -49,14 +49,8 @@ export class Auth {
 
   /** Throws if a connection violates the node's rules for TLS and client certificates. */
   checkEncryption(peer: Peer): void {
-    const { env, replica, journal } = this.#node;
-    const fault = env.network.tls && faultOfClient(peer, env.network.tls, replica.users.isOpen);
-    if (!fault) return;
-    journal.logTlsRefusal(hostOf(peer.remote), fault);
-    const reason = !peer.encryption
-      ? 'this node takes connections with TLS only; use https://'
-      : `the certificate of this client ${peer.encryption.fault ?? 'is missing; this node serves no client without one'}`;
-    throw refusal('permissionDenied', reason);
+    const fault = tlsFaultOf(this.#node, peer);
+    if (fault) throw refusal('permissionDenied', fault);
   }
 
   #tokenOf(user: User, endMs: number): string {

@@ -13,8 +13,9 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { requestBytesOf } from '../../execution/commands/limits.js';
 import { descriptors } from '../../shared/env/descriptors.js';
-import { ListenError, type Listener, type Socket, type Timer } from '../../shared/env/env.js';
-import { NodeError, type NodeRuntime } from '../server/main.js';
+import type { Listener, Socket, Timer } from '../../shared/env/env.js';
+import { openPort } from '../server/extra-ports.js';
+import type { NodeRuntime } from '../server/main.js';
 import { readBody } from './body.js';
 import { HttpConnection } from './connection.js';
 import {
@@ -48,18 +49,12 @@ export class RestServer {
 
   /** Listens until the node ends. If the port cannot be opened, stops the node and rejects with a NodeError. */
   static async open(runtime: NodeRuntime, isInsecure: boolean): Promise<RestServer> {
-    const { host, restPort, store } = runtime.options;
     const server = new RestServer(runtime, isInsecure);
-    try {
-      if (store === 'js') throw new Error('--rest-port needs the commands of Redis; leave out --store js');
-      const listener = await runtime.env.network.listen(host, restPort!, (socket) => server.#accept(socket));
-      runtime.whenClosed(() => server.#close(listener));
-      return server;
-    } catch (error) {
-      await runtime.stop();
-      const taken = `port ${restPort} on ${host} is in use; choose another with --rest-port`;
-      throw new NodeError(error instanceof ListenError && error.code === 'taken' ? taken : (error as Error).message);
-    }
+    const listener = await openPort(runtime, '--rest-port', runtime.options.restPort!, (socket) =>
+      server.#accept(socket),
+    );
+    runtime.whenClosed(() => server.#close(listener));
+    return server;
   }
 
   private constructor(runtime: NodeRuntime, takesAnyHost: boolean) {

@@ -6,7 +6,7 @@ import type { Socket } from '../../shared/env/env.js';
 import { isLoopback } from '../../shared/protocol/address.js';
 import { LOCAL_USER } from '../../shared/protocol/local-admin.js';
 import { respRequest } from '../../shared/protocol/resp-client.js';
-import { faultOfClient } from '../server/clients/encryption.js';
+import { tlsFaultOf } from '../server/extra-ports.js';
 import type { NodeRuntime } from '../server/main.js';
 import type { Node } from '../server/node.js';
 import { hostOf } from '../server/users/journal.js';
@@ -18,11 +18,9 @@ const wrongToken = (): HttpError =>
   new HttpError(401, "WRONGPASS invalid or revoked token; 'distributed user token NAME' makes one");
 
 /** Returns an error if the socket violates the node's rules for TLS and client certificates. */
-function tlsRefusal({ env, replica, journal }: Node, socket: Socket): HttpError | undefined {
-  const fault = faultOfClient(socket, env.network.tls, replica.users.isOpen);
-  if (fault === undefined) return undefined;
-  journal.logTlsRefusal(hostOf(socket.remote), fault);
-  return new HttpError(403, socket.encryption ? fault : 'ERR this node takes connections with TLS only; use https://');
+function tlsRefusal(node: Node, socket: Socket): HttpError | undefined {
+  const fault = tlsFaultOf(node, socket);
+  return fault === undefined ? fault : new HttpError(403, `ERR ${socket.encryption ? 'protocol ' : ''}${fault}`);
 }
 
 export class Session {

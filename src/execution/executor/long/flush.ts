@@ -6,7 +6,6 @@
  */
 
 import { historyMark } from '../../../core/store/history.js';
-import { Quarters } from '../../../core/store/reserve.js';
 import type { Effect } from '../../../core/store/rounds.js';
 import { isNamed } from '../../../shared/protocol/command-sets/command-set.js';
 import { storedRange } from '../../../shared/protocol/databases.js';
@@ -16,31 +15,14 @@ import { checkFlushArgs } from '../../commands/listing/scan.js';
 import { ok } from '../../commands/replies/reply.js';
 import type { Budget } from '../../lua/budget.js';
 import type { Args } from '../calls.js';
-import type { Attempt, AttemptResult, ReadScope } from './attempt.js';
-import { type Chain, writersOf } from './commit.js';
-import { anyKey } from './footprint.js';
+import type { Attempt, AttemptResult } from './attempt.js';
+import { chainWithoutReads, rangeScope } from './chains.js';
 
 const keysPerPage = 1_000;
 
 export function isFlush({ request: { program }, limits }: Attempt): boolean {
   if (limits.databases !== 'on' || !Array.isArray(program) || checkFlushArgs(program)) return false;
   return isNamed(program[0], 'flushdb') || (isNamed(program[0], 'flushall') && limits.history.length > 0);
-}
-
-/** What a request reads if it depends on nothing but the keys of one range. */
-export function rangeScope([from, to]: readonly [string, string]): ReadScope {
-  const footprint = { seed: 0, hashes: new Float64Array(0), ranges: [[from, to, anyKey] as const] };
-  return { footprint, earliestDeadline: Number.POSITIVE_INFINITY, hasFixedFootprint: true };
-}
-
-/** A chain of effects that do not depend on old values. Its summary is that of deletions. */
-export function chainWithoutReads(effects: Iterable<Effect>, { reserving, limits }: Attempt): Chain {
-  const pieces = Array.from(writersOf(effects, reserving.pieceBytes), (writer) => ({
-    record: writer.finish(new Uint8Array(0)).record,
-    ttls: '',
-  }));
-  const { eventClasses } = limits;
-  return { pieces, wipes: false, growth: 0, onlyDeletes: true, quarters: Quarters.none, events: '', eventClasses };
 }
 
 export function flush(attempt: Attempt, source: Source, budget: Budget): AttemptResult {
