@@ -2,8 +2,8 @@ import type { CallOptions } from '../core/core.js';
 import { DistributedError, hasCode } from '../core/errors.js';
 import { checkInteger, checkOptions, checkString } from '../db/arguments.js';
 import type { Scope } from '../db/codecs.js';
-import { follow, isLargeString, type Update } from './follow.js';
 import { isLockKey } from './keys.js';
+import { follow, isLargeString, type Update } from './prefix-updates.js';
 import { unreachable, Wait } from './wait.js';
 
 /** The options of a mirror's `changed`. */

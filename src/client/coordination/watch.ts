@@ -2,8 +2,8 @@ import { checkInteger, checkOptions, checkString } from '../db/arguments.js';
 import { decodeOrSkip, type Scope } from '../db/codecs.js';
 import { isSet } from '../db/keys.js';
 import type { Change } from './feed.js';
-import { follow } from './follow.js';
 import { isLockKey } from './keys.js';
+import { follow } from './prefix-updates.js';
 import { endlessIterator } from './wait.js';
 
 export interface WatchOptions {

@@ -1,7 +1,7 @@
 /** Types and argument parsers shared by all command families. Arguments are bytes, held as Latin-1 strings. */
 
 import { DATABASE_COUNT, type DatabaseMode, MAX_KEY_BYTES } from '../../shared/protocol/databases.js';
-import { read } from '../lua/deferred-cost.js';
+import { read } from '../budget/deferred-cost.js';
 import type { Keyspace } from './keyspace.js';
 import { CodedFailure, Failure, type Reply } from './replies/reply.js';
 
@@ -82,4 +82,20 @@ export function parseDatabase(arg: string, mode: DatabaseMode): number | Failure
   if (number < -(2 ** 31) || number >= 2 ** 31)
     return new Failure('ERR value is out of range, value must between -2147483648 and 2147483647');
   return number >= 0 && number < (mode === 'on' ? DATABASE_COUNT : 1) ? Number(number) : databaseOutOfRange;
+}
+
+export const invalid = (text: string) => new CodedFailure('syntax', `ERR ${text}`);
+
+/** Parses the options from `args[start]` on. `forms` are such as `COUNT n`; one without a value has the value ''. */
+export function optionsOf(args: readonly string[], start: number, ...forms: string[]): Partial<Record<string, string>> {
+  const options: Record<string, string> = {};
+  for (let at = start; at < args.length; at++) {
+    const name = args[at]!.slice(0, 16).toUpperCase();
+    const form = forms.find((one) => one === name || one.startsWith(`${name} `));
+    const value = form === name ? '' : args[++at];
+    if (!form || value === undefined || name in options)
+      throw invalid(`the options of ${args[0]!.toUpperCase()} are ${forms.join(', ')}, each at most once`);
+    options[name] = value;
+  }
+  return options;
 }

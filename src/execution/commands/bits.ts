@@ -1,6 +1,6 @@
 /** The bitmap commands. Bit 0 is the most significant bit of a string's first byte. */
 import { leafBytes } from '../../shared/base/rope.js';
-import { addCost, read } from '../lua/deferred-cost.js';
+import { addCost, read } from '../budget/deferred-cost.js';
 import { type Command, type Family, integerOf, notInteger, syntaxError } from './arguments.js';
 import { lengthOf, putString, type StringView, spliceString, stringAt, viewOf } from './collections/large-strings.js';
 import { deleteKey } from './keys.js';

@@ -4,7 +4,7 @@
  */
 
 import { endOf } from '../../shared/base/prefix.js';
-import { addCost } from '../lua/deferred-cost.js';
+import { addCost } from '../budget/deferred-cost.js';
 import { type Command, integerOf, maxInteger, minInteger, notInteger, syntaxError } from './arguments.js';
 import { separator, type Tree, type TreeItem } from './collections/tree.js';
 import type { Keyspace } from './keyspace.js';

@@ -1,5 +1,5 @@
 /** The hash commands. The storage format and the field TTL commands are in fields/. */
-import { addCost, read } from '../lua/deferred-cost.js';
+import { addCost, read } from '../budget/deferred-cost.js';
 import { type Family, integerOf, notInteger } from './arguments.js';
 import type { Collection } from './collections/collection.js';
 import { minBulkItems, type TreeItem } from './collections/tree.js';

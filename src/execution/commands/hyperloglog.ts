@@ -7,7 +7,7 @@
  *
  * PFCOUNT only reads: it uses a cached count, but stores none.
  */
-import { addCost } from '../lua/deferred-cost.js';
+import { addCost } from '../budget/deferred-cost.js';
 import type { Family } from './arguments.js';
 import { u24, u24At } from './collections/entries.js';
 import { lengthOf, putString, sliceOf, spliceString } from './collections/large-strings.js';

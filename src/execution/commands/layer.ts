@@ -6,7 +6,7 @@ import type { Quarters } from '../../core/store/reserve.js';
 import { residentSize } from '../../core/store/resident.js';
 import { logicalSize } from '../../core/store/store.js';
 import type { Difference, Rope } from '../../shared/base/rope.js';
-import { addCost } from '../lua/deferred-cost.js';
+import { addCost } from '../budget/deferred-cost.js';
 import { SortedKeys } from './listing/sorted-keys.js';
 
 export interface Item {

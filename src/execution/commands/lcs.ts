@@ -1,7 +1,7 @@
 /** Implements LCS, the longest common subsequence of two strings. Ties are resolved as in Redis. */
 
 import { isString } from '../../core/store/collections.js';
-import { addCost, read } from '../lua/deferred-cost.js';
+import { addCost, read } from '../budget/deferred-cost.js';
 import { type Family, integerOf, notInteger, syntaxError } from './arguments.js';
 import { lengthOf, stringAt } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';

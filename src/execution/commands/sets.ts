@@ -4,7 +4,7 @@
  */
 
 import { ValueType } from '../../core/store/collections.js';
-import { addCost } from '../lua/deferred-cost.js';
+import { addCost } from '../budget/deferred-cost.js';
 import { type Command, type Family, integerOf, syntaxError } from './arguments.js';
 import { type Collection, open, replace } from './collections/collection.js';
 import { minBulkItems, type Tree, type TreeItem } from './collections/tree.js';

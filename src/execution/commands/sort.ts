@@ -2,7 +2,7 @@
 
 import { isString, ValueType } from '../../core/store/collections.js';
 import { listingDenial } from '../../shared/protocol/permissions.js';
-import { addCost, read } from '../lua/deferred-cost.js';
+import { addCost, read } from '../budget/deferred-cost.js';
 import { type Command, type Family, maxKeyBytes, syntaxError } from './arguments.js';
 import { open, replace } from './collections/collection.js';
 import { textOf } from './collections/large-strings.js';

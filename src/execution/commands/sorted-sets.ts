@@ -7,7 +7,7 @@
 
 import { ValueType } from '../../core/store/collections.js';
 import { endOf } from '../../shared/base/prefix.js';
-import { addCost } from '../lua/deferred-cost.js';
+import { addCost } from '../budget/deferred-cost.js';
 import { type Command, type Family, syntaxError } from './arguments.js';
 import { type Collection, open, replace } from './collections/collection.js';
 import { minBulkItems, type Tree, type TreeItem } from './collections/tree.js';

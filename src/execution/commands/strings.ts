@@ -2,7 +2,7 @@
 
 import { isString, ValueType } from '../../core/store/collections.js';
 import { respMessages } from '../../shared/protocol/resp.js';
-import { addCost } from '../lua/deferred-cost.js';
+import { addCost } from '../budget/deferred-cost.js';
 import {
   type Command,
   deadlineOf,

@@ -20,7 +20,7 @@ import { headOf, isBatch, originOf, readBatch } from './batch.js';
 import type { Caches } from './caches/caches.js';
 import type { InternalErrors } from './internal-errors.js';
 import { internalFailure } from './internal-errors.js';
-import { LeaseExtension } from './leases.js';
+import { LeaseExtension } from './leases/extension.js';
 import { minPrecheckBytes, Precheck } from './precheck.js';
 import type { RoundHost } from './round.js';
 import { type Fallback, Round } from './round.js';

@@ -3,7 +3,7 @@
 import { revisionReaders } from '../../shared/protocol/command-sets/execution.js';
 import type { Denial } from '../../shared/protocol/permissions.js';
 import { denialOf } from '../commands/commands.js';
-import { denialOfEtcd } from '../commands/etcd/requests.js';
+import { denialOfEtcd } from '../commands/etcd/permissions.js';
 import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import type { Reply } from '../commands/replies/reply.js';

@@ -1,5 +1,5 @@
 /** Checks and converts the arguments of library functions. Positions start at 1. */
-import { read } from './deferred-cost.js';
+import { read } from '../budget/deferred-cost.js';
 import { BadArgument, isText, type LuaFunction, LuaTable, toNumber, toText, typeOf, type Value } from './values.js';
 
 export type Functions = Readonly<Record<string, LuaFunction>>;

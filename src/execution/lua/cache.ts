@@ -5,7 +5,7 @@
  * compiling is free up to `freeSteps`, hit or miss. A script that needs more is compiled for each run, and pays for all
  * of it.
  */
-import { Budget, Overrun } from './budget.js';
+import { Budget, Overrun } from '../budget/budget.js';
 import { compile } from './compiler.js';
 import type { Machine } from './machine.js';
 import type { LuaFunction } from './values.js';

@@ -1,9 +1,9 @@
 /** The functions that every script has: those of Lua 5.1 without files, processes, coroutines and debugging. */
 
 import type { Random } from '../../shared/env/env.js';
+import { addCost } from '../budget/deferred-cost.js';
 import { type Functions, functionAt, integerAt, tableAt, textAt, valueAt } from './arguments.js';
 import { compile } from './compiler.js';
-import { addCost } from './deferred-cost.js';
 import { jsonLibrary } from './json.js';
 import { tableFunctions, writableTableAt } from './lists.js';
 import { type Machine, maxResults } from './machine.js';

@@ -5,8 +5,8 @@
  * One machine serves many runs, one after the other. Invariant: no run sees anything of an earlier one. Globals and
  * libraries are read-only, and what a library keeps between its calls is in `perRun`.
  */
-import { type Budget, Overrun } from './budget.js';
-import { forgetCost, noteJoined, read, takeDeferredCost } from './deferred-cost.js';
+import { type Budget, Overrun } from '../budget/budget.js';
+import { forgetCost, noteJoined, read, takeDeferredCost } from '../budget/deferred-cost.js';
 import {
   BadArgument,
   isText,

@@ -1,7 +1,7 @@
 /** The library `string` of Lua 5.1. */
 
+import { noteJoined } from '../budget/deferred-cost.js';
 import { integerAt, longAt, textAt } from './arguments.js';
-import { noteJoined } from './deferred-cost.js';
 import { format } from './format.js';
 import { type Machine, maxResults } from './machine.js';
 import { findMatch, hasSpecials, type Match } from './patterns.js';

@@ -1,7 +1,7 @@
 /** The library `struct`: numbers and strings as bytes, by a format, with the sizes of C on a machine of 64 bits. */
 
+import { addCost, noteJoined } from '../budget/deferred-cost.js';
 import { type Functions, longAt, numberAt, textAt } from './arguments.js';
-import { addCost, noteJoined } from './deferred-cost.js';
 import type { Machine } from './machine.js';
 import { BadArgument, LuaError, toInteger, toNumber, type Value } from './values.js';
 

@@ -4,7 +4,7 @@
  * Scripts can observe the layout through the order of `pairs` and `cjson.encode`, and the length of a table with holes.
  * So entries are placed exactly as in Redis. Lookups use a Map, so colliding keys cannot slow them down.
  */
-import { addCost, read } from './deferred-cost.js';
+import { addCost, read } from '../budget/deferred-cost.js';
 
 /** A Lua function. The callee may modify the argument array, and the caller may modify the result array. */
 export type LuaFunction = (args: Value[]) => Value[];

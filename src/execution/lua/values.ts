@@ -2,7 +2,7 @@
  * Values of Lua 5.1 as JavaScript has them: nil is undefined, a string is bytes as Latin-1 text, a number is a double,
  * as in Lua 5.1 itself.
  */
-import { addCost } from './deferred-cost.js';
+import { addCost } from '../budget/deferred-cost.js';
 import { LuaTable, type Value } from './table.js';
 
 export { type LuaFunction, LuaTable, type Value } from './table.js';
@@ -20,9 +20,6 @@ export class LuaError {
     this.hasLocation = hasLocation;
   }
 }
-
-/** An error that ends the script and that `pcall` cannot catch. */
-export class ScriptEnd extends Error {}
 
 /** An invalid argument to a library function. The machine adds the name by which the function was called. */
 export class BadArgument extends LuaError {

@@ -5,7 +5,7 @@
 
 import type { User } from '../../core/replica/users/record.js';
 import { anonymousIdentity } from '../../core/replica/users/users.js';
-import { refusal } from '../../execution/commands/etcd/requests.js';
+import { refusal } from '../../execution/commands/etcd/errors.js';
 import { type Client, newClient } from '../../execution/executor/client.js';
 import { OWN_PREFIX } from '../../shared/protocol/certificate-names.js';
 import { LOCAL_USER } from '../../shared/protocol/local-admin.js';

@@ -1,5 +1,5 @@
 /** Maps errors to the codes and texts with which etcd reports the same cause, because clients compare them. */
-import { Code, permissionDenied, refusal } from '../../execution/commands/etcd/requests.js';
+import { Code, permissionDenied, refusal } from '../../execution/commands/etcd/errors.js';
 import { Failure } from '../../execution/commands/replies/reply.js';
 import { failure } from '../../execution/executor/errors.js';
 

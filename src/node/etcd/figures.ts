@@ -1,11 +1,11 @@
 /** What operators see of this port: its calls, leases and watchers, and each connection as a client of the node. */
 import type { EtcdFigures } from '../../core/replica/application.js';
 import { Histogram } from '../../core/replica/metrics/meters.js';
+import { forgetCost } from '../../execution/budget/deferred-cost.js';
+import { Code } from '../../execution/commands/etcd/errors.js';
 import { allLeases } from '../../execution/commands/etcd/leases.js';
-import { Code } from '../../execution/commands/etcd/requests.js';
-import { forgetCost } from '../../execution/lua/deferred-cost.js';
+import { allKeys, type Backend } from './backend.js';
 import type { Call, Peer } from './call.js';
-import { allKeys, type Cluster } from './cluster.js';
 import type { Watches } from './watch/watches.js';
 
 /** gRPC's names, which etcd's metrics use too. */
@@ -25,12 +25,12 @@ export class Figures implements EtcdFigures {
   readonly commands: Record<string, number> = {};
   readonly durations = new Histogram();
   leases = 0;
-  readonly #cluster: Cluster;
+  readonly #backend: Backend;
   readonly #watches: Watches;
   #listing = { from: allLeases[0], count: 0 };
 
-  constructor(cluster: Cluster, watches: Watches) {
-    this.#cluster = cluster;
+  constructor(backend: Backend, watches: Watches) {
+    this.#backend = backend;
     this.#watches = watches;
   }
 
@@ -43,7 +43,7 @@ export class Figures implements EtcdFigures {
   }
 
   get compactedRevision(): number | undefined {
-    const view = this.#cluster.node.replica.store.loading ? undefined : this.#cluster.view();
+    const view = this.#backend.node.replica.store.loading ? undefined : this.#backend.view();
     const revision = view?.hasHistory ? Math.max(view.compaction, view.floorOf(allKeys)) : undefined;
     forgetCost();
     return revision;
@@ -51,9 +51,9 @@ export class Figures implements EtcdFigures {
 
   /** To be called every second. */
   tick(): void {
-    const { store } = this.#cluster.node.replica;
+    const { store } = this.#backend.node.replica;
     if (store.loading) return;
-    const page = this.#cluster.view().hasHistory ? store.keys(this.#listing.from, allLeases[1], leasesPerTick, 0) : [];
+    const page = this.#backend.view().hasHistory ? store.keys(this.#listing.from, allLeases[1], leasesPerTick, 0) : [];
     const count = this.#listing.count + page.length;
     const isDone = page.length < leasesPerTick;
     if (isDone) this.leases = count;
@@ -62,7 +62,7 @@ export class Figures implements EtcdFigures {
 
   /** `isTimed` is false for a call that lasts as long as its client likes. */
   countCall(name: string, call: Call, isTimed: boolean): void {
-    const { replica } = this.#cluster.node;
+    const { replica } = this.#backend.node;
     const startMs = replica.now();
     increment(this.calls, name);
     call.closers.add(() => {
@@ -77,6 +77,6 @@ export class Figures implements EtcdFigures {
     increment(this.commands, command);
     if (!listed) return;
     listed.command = command;
-    listed.lastInputAt = this.#cluster.node.connections.seconds;
+    listed.lastInputAt = this.#backend.node.connections.seconds;
   }
 }

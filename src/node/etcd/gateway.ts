@@ -4,12 +4,12 @@
  */
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Readable, Writable } from 'node:stream';
-import { Code, refusal } from '../../execution/commands/etcd/requests.js';
+import { Code, refusal } from '../../execution/commands/etcd/errors.js';
 import type { Failure } from '../../execution/commands/replies/reply.js';
 import type { Timers } from '../../shared/env/env.js';
 import type { Peer, Wire } from './call.js';
 import { malformed, type Status, statusOf, tooLarge, unserved } from './errors.js';
-import type { Services } from './etcd.js';
+import type { EtcdServer } from './etcd.js';
 import type { Input } from './input.js';
 import { fromJson, toJson } from './json.js';
 import { jsonPieces, maxWholeBytes } from './json-stream.js';
@@ -131,21 +131,21 @@ function readRequest(request: HttpRequest, { request: type, open, isOpen }: Meth
   if (input.expect(length, read)) read();
 }
 
-export function serveJson(services: Services, request: HttpRequest, response: HttpResponse, peer: Peer): void {
+export function serveJson(etcd: EtcdServer, request: HttpRequest, response: HttpResponse, peer: Peer): void {
   const [path, query] = request.url!.split('?') as [string, string?];
   const method = methodsByPath.get(path);
-  const wire = new JsonWire(request, response, method, peer, services.node.env.timers);
+  const wire = new JsonWire(request, response, method, peer, etcd.node.env.timers);
   response.setHeader('Content-Type', 'application/json');
   try {
     if (request.headers.origin !== undefined) throw fromPage;
-    services.parts.auth.checkEncryption(peer);
+    etcd.parts.auth.checkEncryption(peer);
     if (!['/version', '/health', '/livez', '/readyz'].includes(path) && (!method || request.method !== 'POST'))
       throw unserved(`${request.method} ${path}`, 'notFound');
   } catch (error) {
     return void wire.end(statusOf(error as Failure));
   }
   if (method) {
-    const input = services.begin(method, wire);
+    const input = etcd.begin(method, wire);
     const close = (): void => input.call.close();
     // A response that waits behind another on its connection gets no event of its own.
     request.socket.once('close', close);
@@ -161,7 +161,7 @@ export function serveJson(services: Services, request: HttpRequest, response: Ht
     const isReadiness = path === '/readyz';
     // As in etcd, a full store is ready, because it serves reads and deletions.
     const excluded = isReadiness ? ['NOSPACE'] : parameters.getAll('exclude');
-    void services.fault(excluded, !isReadiness && parameters.get('serializable') === 'true').then((reason) => {
+    void etcd.fault(excluded, !isReadiness && parameters.get('serializable') === 'true').then((reason) => {
       response.statusCode = reason ? 503 : 200;
       wire.end(undefined, isReadiness && !reason ? Buffer.from('ok\n') : lineOf({ health: `${!reason}`, reason }));
     });

@@ -2,7 +2,7 @@
 
 import { Kind, takesPart } from '../../core/replica/membership/members.js';
 import { formatAddress, parseAddress } from '../../shared/protocol/address.js';
-import type { Cluster } from './cluster.js';
+import type { Backend } from './backend.js';
 
 /** Kubernetes trusts requests for the progress of a watch only from 3.5.13 on. */
 export const etcdVersion = '3.5.21';
@@ -10,35 +10,35 @@ export const etcdVersion = '3.5.21';
 const urlTimeoutMs = 250;
 
 export class Members {
-  readonly #cluster: Cluster;
+  readonly #backend: Backend;
   /** The last URL of each member, which stays in the list while the member is down. */
   readonly #urls = new Map<number, string | undefined>();
   #linkChanges = -1;
 
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-    cluster.node.replica.peers.on('etcd', () => this.#ownUrl);
+  constructor(backend: Backend) {
+    this.#backend = backend;
+    backend.node.replica.peers.on('etcd', () => this.#ownUrl);
   }
 
   get #scheme(): string {
-    return this.#cluster.node.env.network.tls?.dials ? 'https' : 'http';
+    return this.#backend.node.env.network.tls?.dials ? 'https' : 'http';
   }
 
   get #ownUrl(): string {
-    const { address, options } = this.#cluster.node.replica;
+    const { address, options } = this.#backend.node.replica;
     return (
       options.etcdUrl ?? `${this.#scheme}://${formatAddress({ ...parseAddress(address), port: options.etcdPort! })}`
     );
   }
 
   async #ask(id: number): Promise<void> {
-    const answer = await this.#cluster.node.replica.peers.askOne(id, ['etcd', 'url']);
+    const answer = await this.#backend.node.replica.peers.askOne(id, ['etcd', 'url']);
     if (answer !== undefined) this.#urls.set(id, typeof answer === 'string' ? answer : undefined);
   }
 
   /** To be called every second. A member changes its URL only by a restart, which changes its link. */
   tick(): void {
-    const { links, roster } = this.#cluster.node.replica;
+    const { links, roster } = this.#backend.node.replica;
     for (const { id } of roster.peers)
       if (links.changes !== this.#linkChanges || this.#urls.get(id) === undefined) void this.#ask(id);
     this.#linkChanges = links.changes;
@@ -46,7 +46,7 @@ export class Members {
 
   /** Clients ask before their login, so the list has the addresses of the other ports only with `showsPeers`. */
   async list(showsPeers: boolean): Promise<object> {
-    const { replica, env, executor } = this.#cluster.node;
+    const { replica, env, executor } = this.#backend.node;
     if (replica.roster.applied.length === 0) await executor.reading.behindBarrier(() => {}, false);
     const members = replica.roster.applied.filter(takesPart);
     const unknown = members.filter(({ id }) => id !== replica.id && this.#urls.get(id) === undefined);
@@ -56,7 +56,7 @@ export class Members {
     });
     this.#urls.set(replica.id, this.#ownUrl);
     return {
-      header: this.#cluster.header(),
+      header: this.#backend.header(),
       members: members.map(({ id, address, kind }) => ({
         ID: id,
         name: `node-${id}`,
@@ -68,10 +68,10 @@ export class Members {
   }
 
   status(): object {
-    const { store, raft, roster, id } = this.#cluster.node.replica;
+    const { store, raft, roster, id } = this.#backend.node.replica;
     const { logicalBytes, applied } = store.stats();
     return {
-      header: this.#cluster.header(),
+      header: this.#backend.header(),
       version: etcdVersion,
       dbSize: logicalBytes,
       dbSizeInUse: logicalBytes,
@@ -81,7 +81,7 @@ export class Members {
       raftAppliedIndex: applied,
       errors: [
         ...(raft?.leader ? [] : ['etcdserver: no leader']),
-        ...this.#cluster.alarms.list.map(({ memberID, alarm }) => `memberID:${memberID} alarm:${alarm} `),
+        ...this.#backend.alarms.list.map(({ memberID, alarm }) => `memberID:${memberID} alarm:${alarm} `),
       ],
       isLearner: roster.applied.some((member) => member.id === id && member.kind === Kind.learner),
     };

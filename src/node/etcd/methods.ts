@@ -50,25 +50,25 @@ const unary = (names: string, request: Type, response: Type, answer: Method['ans
 
 const write = (name: string, path: string, field: string): Method => {
   const [request, response] = ['Request', 'Response'].map((kind) => types[(name + kind) as keyof typeof types]);
-  return unary(`KV ${name} ${path}`, request!, response!, ({ cluster, call, client }, message) =>
-    execute(cluster, call, client, { [field]: message }),
+  return unary(`KV ${name} ${path}`, request!, response!, ({ backend, call, client }, message) =>
+    execute(backend, call, client, { [field]: message }),
   );
 };
 const election = 'v3electionpb.Election';
 const serving = 1;
 const getAlarms = 0;
 const noSpace = 1;
-const onlyHeader = ({ cluster }: Context): object => ({ header: cluster.header() });
+const onlyHeader = ({ backend }: Context): object => ({ header: backend.header() });
 
 export const methods: readonly Method[] = [
-  unary('KV Range kv/range', types.RangeRequest, types.RangeResponse, ({ cluster, call, client }, request) =>
-    range(cluster, call, client, request),
+  unary('KV Range kv/range', types.RangeRequest, types.RangeResponse, ({ backend, call, client }, request) =>
+    range(backend, call, client, request),
   ),
   method('KV RangeStream', types.RangeRequest, types.RangeStreamResponse, {
     open:
-      ({ cluster, call, client }) =>
+      ({ backend, call, client }) =>
       (requests: RangeRequest[]) =>
-        streamRange(cluster, call, client, requests[0]!),
+        streamRange(backend, call, client, requests[0]!),
   }),
   write('Put', 'kv/put', 'request_put'),
   write('DeleteRange', 'kv/deleterange', 'request_delete_range'),
@@ -77,9 +77,9 @@ export const methods: readonly Method[] = [
     'KV Compact kv/compaction',
     types.CompactionRequest,
     types.Headed,
-    async ({ cluster, client }, request: { revision: Int64 }) => {
-      const { after } = await cluster.compact(client, numberOf(request.revision));
-      return { header: cluster.header(after) };
+    async ({ backend, client }, request: { revision: Int64 }) => {
+      const { after } = await backend.compact(client, numberOf(request.revision));
+      return { header: backend.header(after) };
     },
   ),
   // As in etcd, each new watcher is refused by itself, which makes clients log in again.
@@ -87,17 +87,17 @@ export const methods: readonly Method[] = [
     isOpen: true,
     open: ({ watches, call }): ((requests: WatchRequest[]) => Promise<void>) => watches.open(call),
   }),
-  unary('Lease LeaseGrant lease/grant', types.LeaseGrantRequest, types.LeaseResponse, ({ cluster, client }, request) =>
-    grant(cluster, client, request),
+  unary('Lease LeaseGrant lease/grant', types.LeaseGrantRequest, types.LeaseResponse, ({ backend, client }, request) =>
+    grant(backend, client, request),
   ),
-  unary('Lease LeaseRevoke lease/revoke kv/lease/revoke', types.Lease, types.Headed, ({ cluster, client }, request) =>
-    revoke(cluster, client, request),
+  unary('Lease LeaseRevoke lease/revoke kv/lease/revoke', types.Lease, types.Headed, ({ backend, client }, request) =>
+    revoke(backend, client, request),
   ),
   method('Lease LeaseKeepAlive lease/keepalive', types.Lease, types.LeaseResponse, {
     open:
-      ({ cluster, auth, call }) =>
+      ({ backend, auth, call }) =>
       async (requests: LeaseRequest[]) => {
-        for (const response of await keepAlive(cluster, auth.clientOf(call.wire, true), requests))
+        for (const response of await keepAlive(backend, auth.clientOf(call.wire, true), requests))
           call.send([encode(types.LeaseResponse, response)]);
       },
   }),
@@ -105,13 +105,13 @@ export const methods: readonly Method[] = [
     'Lease LeaseTimeToLive lease/timetolive kv/lease/timetolive',
     types.LeaseTimeToLiveRequest,
     types.LeaseTimeToLiveResponse,
-    ({ cluster, call, client }, request) => timeToLive(cluster, call, client, request),
+    ({ backend, call, client }, request) => timeToLive(backend, call, client, request),
   ),
   unary(
     'Lease LeaseLeases lease/leases kv/lease/leases',
     types.Empty,
     types.LeaseLeasesResponse,
-    ({ cluster, call, client }) => list(cluster, call, client),
+    ({ backend, call, client }) => list(backend, call, client),
   ),
   method('v3lockpb.Lock Lock lock/lock', types.LockRequest, types.LockResponse, { answer: lock, waits: true }),
   unary('v3lockpb.Lock Unlock lock/unlock', types.UnlockRequest, types.Headed, unlock),
@@ -139,10 +139,10 @@ export const methods: readonly Method[] = [
     'Maintenance Alarm maintenance/alarm',
     types.AlarmRequest,
     types.AlarmResponse,
-    ({ cluster }, request: { action: number; alarm: number }) => {
+    ({ backend }, request: { action: number; alarm: number }) => {
       const isListed = request.action === getAlarms && request.alarm <= noSpace;
-      const alarms = isListed ? cluster.alarms.list.map(({ memberID }) => ({ memberID, alarm: noSpace })) : [];
-      return { header: cluster.header(), alarms };
+      const alarms = isListed ? backend.alarms.list.map(({ memberID }) => ({ memberID, alarm: noSpace })) : [];
+      return { header: backend.header(), alarms };
     },
   ),
   unary('Maintenance Defragment maintenance/defragment', types.Empty, types.Headed, onlyHeader),
@@ -150,16 +150,16 @@ export const methods: readonly Method[] = [
     'Auth AuthStatus auth/status',
     types.Empty,
     types.AuthStatusResponse,
-    ({ cluster }) => ({ header: cluster.header(), enabled: !cluster.node.replica.users.isOpen }),
+    ({ backend }) => ({ header: backend.header(), enabled: !backend.node.replica.users.isOpen }),
     true,
   ),
   unary(
     'Auth Authenticate auth/authenticate',
     types.AuthenticateRequest,
     types.AuthenticateResponse,
-    async ({ cluster, auth, call }, { name, password }: { name: string; password: string }) => {
+    async ({ backend, auth, call }, { name, password }: { name: string; password: string }) => {
       const token = await auth.authenticate(call, name, password);
-      return { header: cluster.header(), token };
+      return { header: backend.header(), token };
     },
     true,
   ),

@@ -6,7 +6,9 @@
  * - A call wins only by a linearizable read in which its key exists, and no older one does.
  * - A call that gives up deletes its key only if no later call with the same lease has taken that key over.
  */
-import { type Compare, type Operation, pointOf, type Range, refusal } from '../../execution/commands/etcd/requests.js';
+
+import { refusal } from '../../execution/commands/etcd/errors.js';
+import { type Compare, type Operation, pointOf, type Range } from '../../execution/commands/etcd/requests.js';
 import { type KeysResult, keysIn, type TxnResult } from '../../execution/commands/etcd/results.js';
 import type { KeyValue } from '../../execution/commands/etcd/view.js';
 import type { StoredRange } from '../../execution/commands/history/reader.js';
@@ -61,16 +63,16 @@ function queueOf(name: Bytes): StoredRange {
 }
 
 /** Runs a transaction. `found` has the first key of each of its operations. It is dropped once `call` has ended. */
-async function transact({ cluster, client }: Context, compares: Compare[], operations: Operation[], call?: Call) {
-  const { result, before, after } = await cluster.execute(client, ['txn', compares, operations, []], call);
+async function transact({ backend, client }: Context, compares: Compare[], operations: Operation[], call?: Call) {
+  const { result, before, after } = await backend.execute(client, ['txn', compares, operations, []], call);
   const [, results] = result as TxnResult;
   const found = results.map((one) => keysIn((one as KeysResult)[1][0] ?? '', (n) => (n > before ? after : n))[0]);
   return { found, revision: after };
 }
 
 /** Repeats an idempotent request through an outage. */
-async function repeated<T>({ cluster }: Context, isWanted: () => boolean, request: () => Promise<T>): Promise<T> {
-  for (; isWanted(); await sleep(cluster.node.replica, retryMs))
+async function repeated<T>({ backend }: Context, isWanted: () => boolean, request: () => Promise<T>): Promise<T> {
+  for (; isWanted(); await sleep(backend.node.replica, retryMs))
     try {
       return await request();
     } catch (error) {
@@ -93,23 +95,23 @@ async function awaitTurn(context: Context, queue: StoredRange, own: KeyValue): P
 }
 
 async function contend(context: Context, { name, lease: id, value = [] }: QueueRequest) {
-  const { cluster, client, call } = context;
+  const { backend, client, call } = context;
   const queue = queueOf(name);
-  const lease = idText(id) || (await grantLease(cluster, client, '', defaultLeaseSeconds)).lease;
+  const lease = idText(id) || (await grantLease(backend, client, '', defaultLeaseSeconds)).lease;
   const key = queue[0] + bytesOf(lease).readBigInt64BE().toString(16);
   // A key that exists is written again, so that the earlier call sees that it is taken over.
   const enter = () => transact(context, [], [['put', key, 0, textOf(value), lease], get(key), firstIn(queue)], call);
   const { found, revision } = await repeated(context, () => !call.isEnded, enter);
   const own = found[1]!;
-  if (found[2]!.key === key && !call.isEnded) return { own, header: cluster.header(revision) };
+  if (found[2]!.key === key && !call.isEnded) return { own, header: backend.header(revision) };
   // The write may have come after that of the client's next call, which would then lose its key.
   if (call.isEnded && own.version > 1) throw deadlineExceeded;
   try {
-    return { own, header: cluster.header(await awaitTurn(context, queue, own)) };
+    return { own, header: backend.header(await awaitTurn(context, queue, own)) };
   } catch (error) {
     const leave = () =>
       transact(context, [hasNumber(key, Target.revision, own.revision)], [['delete', pointOf(key), 0]]);
-    await repeated(context, () => !cluster.node.replica.isStopped, leave).catch(() => {});
+    await repeated(context, () => !backend.node.replica.isStopped, leave).catch(() => {});
     throw error;
   }
 }
@@ -119,9 +121,9 @@ export async function lock(context: Context, request: QueueRequest): Promise<obj
   return { header, key: bytesOf(clientKey(own.key)) };
 }
 
-export async function unlock({ cluster, client, call }: Context, { key }: { readonly key: Bytes }): Promise<object> {
-  const { after } = await cluster.execute(client, ['delete', rangeIn({ key, range_end: [] }), 0], call);
-  return { header: cluster.header(after) };
+export async function unlock({ backend, client, call }: Context, { key }: { readonly key: Bytes }): Promise<object> {
+  const { after } = await backend.execute(client, ['delete', rangeIn({ key, range_end: [] }), 0], call);
+  return { header: backend.header(after) };
 }
 
 export async function campaign(context: Context, request: QueueRequest): Promise<object> {
@@ -139,7 +141,7 @@ function writeAsCandidate(
   if (!leader) throw noLeaderKey;
   const [key] = rangeIn({ key: leader.key, range_end: [] });
   const isOwn = hasNumber(key, Target.creation, numberOf(leader.rev));
-  return context.cluster.execute(
+  return context.backend.execute(
     context.client,
     ['txn', [isOwn], [write(key, idText(leader.lease))], []],
     context.call,
@@ -150,27 +152,27 @@ export async function proclaim(context: Context, request: LeaderRequest): Promis
   const value = textOf(request.value);
   const { result, after } = await writeAsCandidate(context, request, (key, lease) => ['put', key, 0, value, lease]);
   if (!result[0]) throw notLeader;
-  return { header: context.cluster.header(after) };
+  return { header: context.backend.header(after) };
 }
 
 export async function resign(context: Context, request: LeaderRequest): Promise<object> {
   const { after } = await writeAsCandidate(context, request, (key) => ['delete', pointOf(key), 0]);
-  return { header: context.cluster.header(after) };
+  return { header: context.backend.header(after) };
 }
 
 export async function leaderOf(context: Context, { name }: QueueRequest): Promise<object> {
   const { found, revision } = await transact(context, [], [firstIn(queueOf(name))]);
   if (!found[0]) throw noneElected;
-  return { header: context.cluster.header(revision), kv: keyValueMessage(found[0]) };
+  return { header: context.backend.header(revision), kv: keyValueMessage(found[0]) };
 }
 
 /** Sends each value that a leader proclaims, until the call ends. */
 export async function observe(context: Context, { name }: QueueRequest): Promise<void> {
-  const { cluster, call } = context;
+  const { backend, call } = context;
   const queue = queueOf(name);
   let sentRevision = 0;
   const send = async (kv: object, revision: number): Promise<void> => {
-    if (revision !== sentRevision) call.send([encode(types.LeaderResponse, { header: cluster.header(revision), kv })]);
+    if (revision !== sentRevision) call.send([encode(types.LeaderResponse, { header: backend.header(revision), kv })]);
     sentRevision = revision;
     await call.drained();
   };

@@ -1,6 +1,6 @@
 /** Reads the body of a request once there is memory for it. Until then its bytes wait in the socket. */
 import type { IncomingMessage } from 'node:http';
-import type { Lease } from '../server/clients/memory/pool.js';
+import type { Allocation } from '../server/clients/memory/pool.js';
 import type { HttpConnection } from './connection.js';
 import { tooLarge } from './limits.js';
 
@@ -16,7 +16,7 @@ export function readBody(client: HttpConnection, request: IncomingMessage, maxBy
   const contentLength = Number(request.headers['content-length'] ?? 0);
   if (contentLength > maxBytes) throw tooLarge('body', maxBytes);
   if (contentLength === 0 && request.headers['transfer-encoding'] === undefined) return '';
-  const lease = contentLength > 0 && contentLength <= largeBytes ? client.lease : client.largeLease;
+  const allocation = contentLength > 0 && contentLength <= largeBytes ? client.allocation : client.largeAllocation;
   return new Promise((resolve, reject) => {
     let body = '';
     let cost = 0;
@@ -25,7 +25,8 @@ export function readBody(client: HttpConnection, request: IncomingMessage, maxBy
       client.allowTimeFor(chunk.length);
       // Count at least 64 bytes per chunk, because each piece of a concatenated string has a fixed overhead.
       cost += Math.max(copies * chunk.length, 64);
-      if (body.length <= maxBytes && cost <= 2 * copies * maxBytes) return void reserve(client, lease, request, cost);
+      if (body.length <= maxBytes && cost <= 2 * copies * maxBytes)
+        return void reserve(client, allocation, request, cost);
       request.off('data', add);
       body = '';
       reject(tooLarge('body', maxBytes));
@@ -34,18 +35,18 @@ export function readBody(client: HttpConnection, request: IncomingMessage, maxBy
       resolve(body);
       body = '';
     });
-    reserve(client, lease, request, copies * contentLength);
+    reserve(client, allocation, request, copies * contentLength);
   });
 }
 
-function reserve(client: HttpConnection, lease: Lease, request: IncomingMessage, bytes: number): void {
-  if (bytes <= lease.bytes || client.phase === 'closing') return;
-  if (bytes <= copies * smallBytes) return void lease.resize(bytes);
+function reserve(client: HttpConnection, allocation: Allocation, request: IncomingMessage, bytes: number): void {
+  if (bytes <= allocation.bytes || client.phase === 'closing') return;
+  if (bytes <= copies * smallBytes) return void allocation.resize(bytes);
   const onGranted = (): void => {
     client.setAwaitsMemory(false);
     request.resume();
   };
-  const waits = !lease.pool.reserve(lease, bytes, onGranted);
+  const waits = !allocation.pool.reserve(allocation, bytes, onGranted);
   client.setAwaitsMemory(waits);
   if (waits) request.pause();
 }

@@ -4,7 +4,7 @@ import { Duplex } from 'node:stream';
 import type { Socket, Tls } from '../../shared/env/env.js';
 import { TLS_HANDSHAKE } from '../../shared/protocol/connections/sniff.js';
 import type { ClientMemory } from '../server/clients/memory/client-memory.js';
-import { type Holder, Lease } from '../server/clients/memory/pool.js';
+import { Allocation, type Holder } from '../server/clients/memory/pool.js';
 import { HttpError, keepAliveSeconds, minBytesPerSecond, transferSeconds } from './limits.js';
 import type { Pacer } from './pacer.js';
 import type { Session } from './session.js';
@@ -26,11 +26,11 @@ export class HttpConnection extends Duplex {
   readonly requests: (() => void)[] = [];
   /** Called every second while the connection serves a subscription or a watch. */
   onTick: (() => void) | undefined;
-  /** One of these two leases reserves memory for the current request's body until the response is sent. */
-  readonly lease: Lease;
-  readonly largeLease: Lease;
+  /** One of these two allocations reserves memory for the current request's body until the response is sent. */
+  readonly allocation: Allocation;
+  readonly largeAllocation: Allocation;
   /** The events that a watch has yet to send. */
-  readonly replyLease: Lease;
+  readonly replyAllocation: Allocation;
   readonly pacer: Pacer;
   #awaitsMemory = false;
   #transferredBytes = 0;
@@ -47,9 +47,9 @@ export class HttpConnection extends Duplex {
       transferredBytes: () => this.#transferredBytes,
       evict: () => this.#timeOut(),
     };
-    this.lease = new Lease(pools.http_bodies, holder);
-    this.largeLease = new Lease(pools.large_http_bodies, holder);
-    this.replyLease = new Lease(pools.replies, { ...holder, hasOnlyRead: () => true });
+    this.allocation = new Allocation(pools.http_bodies, holder);
+    this.largeAllocation = new Allocation(pools.large_http_bodies, holder);
+    this.replyAllocation = new Allocation(pools.replies, { ...holder, hasOnlyRead: () => true });
     this.#attach(socket, tls);
   }
 
@@ -101,8 +101,8 @@ export class HttpConnection extends Duplex {
 
   releaseBody(): void {
     this.setAwaitsMemory(false);
-    this.lease.release();
-    this.largeLease.release();
+    this.allocation.release();
+    this.largeAllocation.release();
   }
 
   /** To be called every second. */
@@ -150,7 +150,7 @@ export class HttpConnection extends Duplex {
   override _destroy(_error: Error | null, done: () => void): void {
     this.enter('closing');
     this.releaseBody();
-    this.replyLease.release();
+    this.replyAllocation.release();
     this.session?.link.destroy();
     this.socket.destroy();
     done();

@@ -246,14 +246,14 @@ class Watch {
     this.#text = '';
     if (!client.writable) return;
     if (!this.#response.headersSent) this.#response.writeHead(200, eventHeaders);
-    client.replyLease.resize(text.length + (this.#withheld?.[2]?.length ?? 0));
+    client.replyAllocation.resize(text.length + (this.#withheld?.[2]?.length ?? 0));
     client.enter('sending');
     for (let at = 0; at < text.length; at += pieceBytes) {
       const piece = text.slice(at, at + pieceBytes);
       client.allowTimeFor(piece.length);
       await new Promise((resolve) => this.#response.write(piece, 'latin1', resolve));
     }
-    client.replyLease.release();
+    client.replyAllocation.release();
     client.enter('running');
   }
 }

@@ -1,10 +1,10 @@
 /** No size that a client chooses ends a node: replies far beyond their limit, and long replies on a full heap. */
 import { describe, expect, test } from 'vitest';
 import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { Budget } from '../../../src/execution/budget/budget.js';
 import { maxLimits } from '../../../src/execution/commands/limits.js';
 import { effectsOf } from '../../../src/execution/executor/effects.js';
 import { runRequest } from '../../../src/execution/executor/run-request.js';
-import { Budget } from '../../../src/execution/lua/budget.js';
 import { respRequest } from '../../../src/shared/protocol/resp-client.js';
 import { keyspaceOver } from '../../support/keyspace.js';
 import { Harness, testOptions } from './harness.js';

@@ -2,10 +2,10 @@
 
 import { describe, expect, it } from 'vitest';
 import { logicalSize } from '../../../src/core/store/store.js';
+import { Budget } from '../../../src/execution/budget/budget.js';
 import type { Keyspace } from '../../../src/execution/commands/keyspace.js';
 import { encode } from '../../../src/execution/commands/replies/reply.js';
 import { type Outcome, type Program, type Request, runRequest } from '../../../src/execution/executor/run-request.js';
-import { Budget } from '../../../src/execution/lua/budget.js';
 import { Dice } from '../../core/store/dice.js';
 import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../../support/keyspace.js';
 

@@ -1,10 +1,10 @@
 /** Lua 5.1 as scripts of Redis use it. The recorded cases of test/redis/cases/lua.txt hold more of it. */
 import { describe, expect, it } from 'vitest';
-import { Budget } from '../../../src/execution/lua/budget.js';
+import { Budget, ScriptEnd } from '../../../src/execution/budget/budget.js';
 import { compile } from '../../../src/execution/lua/compiler.js';
 import { addLibraries } from '../../../src/execution/lua/library.js';
 import { Machine } from '../../../src/execution/lua/machine.js';
-import { LuaError, ScriptEnd, showNumber, type Value } from '../../../src/execution/lua/values.js';
+import { LuaError, showNumber, type Value } from '../../../src/execution/lua/values.js';
 
 function run(source: string, budget = new Budget(5_000_000)): Value[] {
   const machine = new Machine(budget);

@@ -1,9 +1,9 @@
 /** The work of RANDOMKEY in scripts, on the store's index and without one, as on a thread. */
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { Budget } from '../../../src/execution/budget/budget.js';
 import type { Source } from '../../../src/execution/commands/keyspace.js';
 import { runRequest } from '../../../src/execution/executor/run-request.js';
-import { Budget } from '../../../src/execution/lua/budget.js';
 import { testOptions } from '../../core/store/harness.js';
 import { scriptOf } from '../../support/keyspace.js';
 import { RoundsOnStore } from './collections/rounds-on-store.js';

@@ -1,10 +1,10 @@
 /** All work of a script counts as steps, so that it leaves the node's thread in time. */
 
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { Budget } from '../../../src/execution/budget/budget.js';
 import type { Keyspace } from '../../../src/execution/commands/keyspace.js';
 import { encode } from '../../../src/execution/commands/replies/reply.js';
 import { type Program, runRequest, shortBudget } from '../../../src/execution/executor/run-request.js';
-import { Budget } from '../../../src/execution/lua/budget.js';
 import * as compiler from '../../../src/execution/lua/compiler.js';
 import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../../support/keyspace.js';
 import { stillClock } from '../../support/still-clock.js';

@@ -3,12 +3,12 @@
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SKIPPED_KEYS } from '../../../src/core/store/store.js';
 import { WasmStore } from '../../../src/core/store/wasm-store.js';
+import { Budget } from '../../../src/execution/budget/budget.js';
 import { Cursors } from '../../../src/execution/commands/listing/cursors.js';
 import type { Executor } from '../../../src/execution/executor/executor.js';
 import { listings } from '../../../src/execution/executor/listing/listing.js';
 import { Reading } from '../../../src/execution/executor/reading.js';
 import { runRequest, shortBudget } from '../../../src/execution/executor/run-request.js';
-import { Budget } from '../../../src/execution/lua/budget.js';
 import type { SimClient } from '../../../src/testing/sim/client.js';
 import { SimCluster, type SimNode } from '../../../src/testing/sim/cluster.js';
 import { Harness, testOptions } from '../../core/store/harness.js';

@@ -7,8 +7,8 @@
  * far as a majority has measured it (outages.ts).
  *
  * Nobody can renew a lease during an outage, so the leader must extend the leases before it counts one
- * (src/execution/executor/leases.ts). Until then the outage is *pending*: log time stands still, and no client is
- * served. The entries meanwhile carry the outage as their wall lead, so it survives the death of this leader.
+ * (src/execution/executor/leases/extension.ts). Until then the outage is *pending*: log time stands still, and no
+ * client is served. The entries meanwhile carry the outage as their wall lead, so it survives the death of this leader.
  *
  * Invariant: between two stamps, no more log time passes than real time, whichever nodes stamp them, as long as their
  * clocks run equally fast, and the wall clocks of a majority do not move forward across a reboot. This holds

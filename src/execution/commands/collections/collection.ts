@@ -7,7 +7,7 @@
 
 import { type CollectionType, noPages, ValueType } from '../../../core/store/collections.js';
 import { assert, InvariantError } from '../../../shared/base/assert.js';
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 import { type Item, type Keyspace, wrongType } from '../keyspace.js';
 import { endMark, entryEnd } from './entries.js';
 import { headBytesOf, type PageSpace, Pages } from './pages.js';

@@ -8,7 +8,7 @@
 import { ID_BYTES, pageKey, ValueType } from '../../../core/store/collections.js';
 import { declarationOf, MAX_KEPT_BYTES } from '../../../core/store/history.js';
 import { leafBytes, Rope } from '../../../shared/base/rope.js';
-import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
+import { addCost, noteJoined, read } from '../../budget/deferred-cost.js';
 import type { Item, Keyspace } from '../keyspace.js';
 import { Contents, emptyHead } from './collection.js';
 import { emptyField, entryOf, sequenceField, u32At } from './entries.js';

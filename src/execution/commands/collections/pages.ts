@@ -12,7 +12,7 @@ import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, trashId } from
 import { logicalSize } from '../../../core/store/store.js';
 import { assert, InvariantError } from '../../../shared/base/assert.js';
 import { PageFormat } from '../../../shared/base/format.js';
-import { addCost, read } from '../../lua/deferred-cost.js';
+import { addCost, read } from '../../budget/deferred-cost.js';
 import type { Keyspace } from '../keyspace.js';
 import {
   entryOf,

@@ -2,7 +2,7 @@
  * A byte string that is too long for one page (docs/internals/formats.md, "Sequences"). Its first page has its length
  * and the size of a full page, each a u32. The bytes are in the pages with the next numbers, all full except the last.
  */
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 import { u32, u32At } from './entries.js';
 
 /** What a sequence needs of the pages of its collection (pages.ts). */

@@ -13,7 +13,7 @@
  * member holds the same pages, so a damaged collection would stop one leader after the other.
  */
 import { assert, InvariantError } from '../../../shared/base/assert.js';
-import { addCost, read } from '../../lua/deferred-cost.js';
+import { addCost, read } from '../../budget/deferred-cost.js';
 import {
   candidatesIn,
   childAt,

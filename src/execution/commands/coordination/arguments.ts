@@ -2,15 +2,13 @@
 
 import { defaultLimits } from '../../../core/store/store.js';
 import { holderMark, lockSuffixLength, permitsIn, stampDigits } from '../../../shared/protocol/lock-keys.js';
-import { integerOf, maxKeyBytes } from '../arguments.js';
+import { integerOf, invalid, maxKeyBytes, optionsOf } from '../arguments.js';
 import { CodedFailure } from '../replies/reply.js';
 
 type Args = readonly string[];
 
 const maxWaitMs = 60_000;
 const idPattern = /^([\da-f]{24,64}|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12})$/i;
-
-export const invalid = (text: string) => new CodedFailure('syntax', `ERR ${text}`);
 
 export function numberOf(what: string, text: string, min: number, max = Number.MAX_SAFE_INTEGER): number {
   const number = integerOf(text);
@@ -39,20 +37,6 @@ export const checkedValue = (text: string, reservedBytes = 0): string =>
 export function nameOf(text: string): string {
   if (text === '' || text.includes('\0')) throw invalid('the name of a lock must not be empty or have a zero byte');
   return limited('name', text, maxKeyBytes - lockSuffixLength);
-}
-
-/** Parses the options from `args[start]` on. `forms` are such as `COUNT n`; one without a value has the value ''. */
-export function optionsOf(args: Args, start: number, ...forms: string[]): Partial<Record<string, string>> {
-  const options: Record<string, string> = {};
-  for (let at = start; at < args.length; at++) {
-    const name = args[at]!.slice(0, 16).toUpperCase();
-    const form = forms.find((one) => one === name || one.startsWith(`${name} `));
-    const value = form === name ? '' : args[++at];
-    if (!form || value === undefined || name in options)
-      throw invalid(`the options of ${args[0]!.toUpperCase()} are ${forms.join(', ')}, each at most once`);
-    options[name] = value;
-  }
-  return options;
 }
 
 export interface Acquisition {

@@ -4,12 +4,12 @@
  */
 import { atomicClauses } from '../../../shared/protocol/commands.js';
 import { stampDigits, stampedValue } from '../../../shared/protocol/lock-keys.js';
-import { type Command, maxKeyBytes } from '../arguments.js';
+import { type Command, invalid, maxKeyBytes } from '../arguments.js';
 import { deleteKey } from '../keys.js';
 import type { Keyspace } from '../keyspace.js';
 import { Fields } from '../replies/reply.js';
 import { hasValue } from '../strings.js';
-import { checkedValue, idOf, invalid, limited, numberOf } from './arguments.js';
+import { checkedValue, idOf, limited, numberOf } from './arguments.js';
 import { isLeased } from './leases.js';
 import { LockQueue } from './queue.js';
 

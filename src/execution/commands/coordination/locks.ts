@@ -5,9 +5,10 @@
  */
 import { holderMark, isLockKey, lockNameOf, ownerKey, stampDigits } from '../../../shared/protocol/lock-keys.js';
 import type { Family } from '../arguments.js';
+import { invalid, optionsOf } from '../arguments.js';
 import type { Keyspace } from '../keyspace.js';
 import { Failure, Fields, ok, type Reply } from '../replies/reply.js';
-import { checkedValue, idOf, invalid, nameOf, numberOf, optionsOf, parseAcquire, ttlOf } from './arguments.js';
+import { checkedValue, idOf, nameOf, numberOf, parseAcquire, ttlOf } from './arguments.js';
 import { ifheld } from './fenced.js';
 import { isLeased } from './leases.js';
 import { LockQueue, type Place } from './queue.js';

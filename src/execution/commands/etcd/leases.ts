@@ -22,7 +22,8 @@ import {
 import { endOf } from '../../../shared/base/prefix.js';
 import type { Allowed } from '../context.js';
 import type { StoredRange } from '../history/reader.js';
-import { denialOfPut, refusal } from './requests.js';
+import { refusal } from './errors.js';
+import { denialOfPut } from './permissions.js';
 import type { Past } from './view.js';
 
 /** The change of one record. `null` deletes it. */

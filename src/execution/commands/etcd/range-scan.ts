@@ -1,6 +1,7 @@
 /** Answers a range in steps. Each may use another view of the same revision, so the store may change in between. */
-import { addCost } from '../../lua/deferred-cost.js';
-import { Flag, type Range, refusal } from './requests.js';
+import { addCost } from '../../budget/deferred-cost.js';
+import { refusal } from './errors.js';
+import { Flag, type Range } from './requests.js';
 import type { KeyValue, View } from './view.js';
 
 /** A sort holds its keys in memory, and runs without a pause. */

@@ -11,7 +11,7 @@
  */
 
 import { ValueType } from '../../../core/store/collections.js';
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 import { type Collection, open } from '../collections/collection.js';
 import { ReplyLimit } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';

@@ -1,5 +1,5 @@
 /** The geo commands. They work on sorted sets whose scores are positions (grid.ts). */
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 import { type Command, type Family, syntaxError } from '../arguments.js';
 import type { Collection } from '../collections/collection.js';
 import { ReplyLimit } from '../elements.js';

@@ -3,7 +3,7 @@
  * calls, in batches of growing size.
  */
 import type { Random } from '../../../shared/env/env.js';
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 
 const batchGrowthFactor = 16;
 const maxSampledKeys = 65_536;

@@ -3,7 +3,7 @@
  * 17 decimals. JavaScript numbers have only 53 bits, so their sums would print differently.
  */
 
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 
 /** The number `mantissa * 2 ** exponent`. An infinite one has an infinite exponent. */
 export interface LongDouble {

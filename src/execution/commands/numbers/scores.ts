@@ -1,5 +1,5 @@
 /** The scores of sorted sets: doubles as Redis reads and prints them, and as 8 bytes that sort like the numbers. */
-import { addCost, read } from '../../lua/deferred-cost.js';
+import { addCost, read } from '../../budget/deferred-cost.js';
 import { parse } from './long-double.js';
 
 export const SCORE_BYTES = 8;

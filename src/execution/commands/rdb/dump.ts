@@ -5,7 +5,7 @@
 
 import { ValueType } from '../../../core/store/collections.js';
 import { latin1View } from '../../../shared/base/latin1.js';
-import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
+import { addCost, noteJoined, read } from '../../budget/deferred-cost.js';
 import { deadlineOf, type Family, syntaxError, timeUnits } from '../arguments.js';
 import { putString } from '../collections/large-strings.js';
 import { integer } from '../elements.js';

@@ -1,7 +1,7 @@
 /** Writes values for Redis 7.0, as Latin-1 text: in the plain encodings, which Redis packs when it loads them. */
 
 import { ValueType } from '../../../core/store/collections.js';
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 import { Contents } from '../collections/collection.js';
 import { lengthOf, sliceOf } from '../collections/large-strings.js';
 import type { TreeItem } from '../collections/tree.js';

@@ -1,7 +1,7 @@
 /** Encodes potentially long RESP replies as byte chunks, so that no single string holds a whole reply. */
 
 import { bufferOfText } from '../../../shared/base/large-buffer.js';
-import { read } from '../../lua/deferred-cost.js';
+import { read } from '../../budget/deferred-cost.js';
 import { Elements, encode, Fields, LongReply, NestedFields, Pairs, Push, type Reply } from './reply.js';
 
 export const chunkBytes = 1024 ** 2;

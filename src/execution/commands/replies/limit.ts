@@ -3,7 +3,7 @@
  * refused before it takes memory. Module state is safe because a thread runs one request at a time.
  */
 
-import { Overrun } from '../../lua/budget.js';
+import { Overrun } from '../../budget/budget.js';
 import { type Limits, replyRemedy } from '../limits.js';
 import { CodedFailure, Failure, shortReplyBytes } from './reply.js';
 

@@ -7,13 +7,13 @@
  */
 
 import { Quarters } from '../../../core/store/reserve.js';
-import { Budget, Overrun } from '../../lua/budget.js';
+import { Budget, Overrun, ScriptEnd } from '../../budget/budget.js';
+import { paidBy } from '../../budget/deferred-cost.js';
 import { compile } from '../../lua/compiler.js';
-import { paidBy } from '../../lua/deferred-cost.js';
 import { addLibrary } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
 import { stringLibrary } from '../../lua/strings.js';
-import { LuaError, type LuaFunction, LuaTable, ScriptEnd } from '../../lua/values.js';
+import { LuaError, type LuaFunction, LuaTable } from '../../lua/values.js';
 import { Failure, type Reply } from '../replies/reply.js';
 import { errorText, Interpreter, type ScriptHost, seal, setServerApi } from './interpreter.js';
 import { loadingLibrary } from './library.js';

@@ -3,9 +3,9 @@
 import type { Quarters } from '../../../core/store/reserve.js';
 import type { Random } from '../../../shared/env/env.js';
 import type { Permissions } from '../../../shared/protocol/permissions.js';
-import { Budget } from '../../lua/budget.js';
+import { Budget } from '../../budget/budget.js';
+import { paidBy } from '../../budget/deferred-cost.js';
 import { ScriptCache } from '../../lua/cache.js';
-import { paidBy } from '../../lua/deferred-cost.js';
 import { addLibraries, addLibrary } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
 import { isText, LuaError, type LuaFunction, LuaTable, toText, type Value } from '../../lua/values.js';

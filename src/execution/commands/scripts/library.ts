@@ -2,8 +2,8 @@
 
 import { sha1 } from '../../../shared/env/sha1.js';
 import type { Permissions } from '../../../shared/protocol/permissions.js';
+import { addCost } from '../../budget/deferred-cost.js';
 import type { Functions } from '../../lua/arguments.js';
-import { addCost } from '../../lua/deferred-cost.js';
 import type { Machine } from '../../lua/machine.js';
 import { isText, LuaError, type LuaFunction, LuaTable, toNumber, toText, type Value } from '../../lua/values.js';
 import { denialOf } from '../commands.js';

@@ -1,6 +1,6 @@
 /** Parses a function library's declarations: its name in the shebang line, and its `redis.register_function` calls. */
 
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 import { isText, type LuaFunction, LuaTable, toText, type Value } from '../../lua/values.js';
 import { Failure } from '../replies/reply.js';
 import { scriptFlags } from './head.js';

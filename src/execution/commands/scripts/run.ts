@@ -2,7 +2,7 @@
 
 import { Quarters } from '../../../core/store/reserve.js';
 import { sha1 } from '../../../shared/env/sha1.js';
-import { type Budget, Overrun } from '../../lua/budget.js';
+import { type Budget, Overrun } from '../../budget/budget.js';
 import type { Machine } from '../../lua/machine.js';
 import { LuaError, type LuaFunction, LuaTable } from '../../lua/values.js';
 import { Failure, type Reply } from '../replies/reply.js';

@@ -1,6 +1,8 @@
 /** Converts replies to Lua values and back. */
+
+import { ScriptEnd } from '../../budget/budget.js';
 import type { Machine } from '../../lua/machine.js';
-import { LuaTable, ScriptEnd, toInteger, type Value } from '../../lua/values.js';
+import { LuaTable, toInteger, type Value } from '../../lua/values.js';
 import { showDouble } from '../numbers/scores.js';
 import { replyExcess, replyFits } from '../replies/limit.js';
 import {

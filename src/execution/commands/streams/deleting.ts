@@ -1,6 +1,6 @@
 /** The commands that delete single entries of a stream. */
 
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 import { type Command, type Family, syntaxError } from '../arguments.js';
 import { integer } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';

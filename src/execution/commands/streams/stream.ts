@@ -8,7 +8,7 @@
  */
 
 import { ValueType } from '../../../core/store/collections.js';
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost } from '../../budget/deferred-cost.js';
 import { integerOf, notInteger } from '../arguments.js';
 import { type Collection, open } from '../collections/collection.js';
 import type { Tree, TreeItem } from '../collections/tree.js';

@@ -8,9 +8,9 @@ import type { ReplicaApi } from '../../../core/replica/api.js';
 import { quarterOf } from '../../../core/store/reserve.js';
 import type { StoreStats } from '../../../core/store/store.js';
 import { nearShare } from '../../../shared/protocol/shortage.js';
+import { forgetCost } from '../../budget/deferred-cost.js';
 import { HistoryReader } from '../../commands/history/reader.js';
 import type { Limits } from '../../commands/limits.js';
-import { forgetCost } from '../../lua/deferred-cost.js';
 import type { Caches } from './caches.js';
 import { EvictableScan } from './evictable.js';
 

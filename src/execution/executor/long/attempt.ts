@@ -5,11 +5,11 @@
 import type { Thresholds } from '../../../core/config/options.js';
 import { assert } from '../../../shared/base/assert.js';
 import { storedKey } from '../../../shared/protocol/databases.js';
+import type { Budget } from '../../budget/budget.js';
 import type { ExecutionContext, Message, Source } from '../../commands/keyspace.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import type { FunctionIndex } from '../../commands/scripts/library-records.js';
 import { seededRandom } from '../../commands/scripts/seeded.js';
-import type { Budget } from '../../lua/budget.js';
 import type { Touched } from '../activity/trace.js';
 import type { Args } from '../calls.js';
 import { declaredKeys, type LongRequest, type OptimisticCommit } from '../request.js';

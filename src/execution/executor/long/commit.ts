@@ -9,10 +9,10 @@
 
 import type { ValueType } from '../../../core/store/collections.js';
 import { type Effect, EffectReader, RoundWriter, readRound, requestBytes } from '../../../core/store/rounds.js';
+import type { Budget } from '../../budget/budget.js';
 import { type Changes, Keyspace, type Source } from '../../commands/keyspace.js';
 import { Failure } from '../../commands/replies/reply.js';
 import { Writer } from '../../commands/replies/wire.js';
-import type { Budget } from '../../lua/budget.js';
 import { effectsOf } from '../effects.js';
 import { tooLarge } from '../errors.js';
 import type { Check, Commit, CommitSummary, OptimisticCommit } from '../request.js';

@@ -1,14 +1,14 @@
 /** Runs REVERT: reserves its range, and turns the keys that differ into the pieces of a chain, as flush.ts does. */
 
 import type { Denial } from '../../../shared/protocol/permissions.js';
+import type { Budget } from '../../budget/budget.js';
+import { paidBy } from '../../budget/deferred-cost.js';
 import { denialOf } from '../../commands/commands.js';
 import { Revert } from '../../commands/history/revert.js';
 import { deniedFailure } from '../../commands/history/scope.js';
 import type { Source } from '../../commands/keyspace.js';
 import { commitRemedy } from '../../commands/limits.js';
 import { Failure } from '../../commands/replies/reply.js';
-import type { Budget } from '../../lua/budget.js';
-import { paidBy } from '../../lua/deferred-cost.js';
 import type { Args } from '../calls.js';
 import type { Attempt, AttemptResult } from './attempt.js';
 import { chainOfWrites, rangeScope } from './chains.js';

@@ -5,6 +5,8 @@
 
 import { PinnedReader, type PinnedState } from '../../../core/store/pinned.js';
 import type { ThreadContext, ThreadTask } from '../../../shared/env/env.js';
+import { Budget, Overrun } from '../../budget/budget.js';
+import { paidBy } from '../../budget/deferred-cost.js';
 import type { Source } from '../../commands/keyspace.js';
 import { stringBytesOf } from '../../commands/limits.js';
 import { type CursorList, Cursors } from '../../commands/listing/cursors.js';
@@ -23,8 +25,6 @@ import {
 } from '../../commands/replies/reply.js';
 import { libraryOf } from '../../commands/scripts/functions.js';
 import { compileError } from '../../commands/scripts/run.js';
-import { Budget, Overrun } from '../../lua/budget.js';
-import { paidBy } from '../../lua/deferred-cost.js';
 import { packMessages } from '../batch.js';
 import { isRevert } from '../request.js';
 import { permissionsRevoked } from '../run-request.js';

@@ -11,11 +11,11 @@ import type { ReplicaApi } from '../../../core/replica/api.js';
 import { ChangeType, type RingReader } from '../../../core/store/ring-reader.js';
 import { DATABASE_PREFIX_BYTES, hasDatabaseMark } from '../../../shared/protocol/databases.js';
 import { isLockKey, lockNameOf } from '../../../shared/protocol/lock-keys.js';
+import { paidBy, takeDeferredCost } from '../../budget/deferred-cost.js';
 import type { Rankings } from '../../commands/coordination/memory.js';
 import { LockQueue, maxKeysRead } from '../../commands/coordination/queue.js';
 import type { Ranking } from '../../commands/coordination/ranking.js';
 import { type ExecutionContext, Keyspace } from '../../commands/keyspace.js';
-import { paidBy, takeDeferredCost } from '../../lua/deferred-cost.js';
 
 interface Dependencies {
   readonly replica: ReplicaApi;

@@ -1,7 +1,7 @@
-/** A watch that the node makes for a call of its own services. It counts towards the limits like a client's. */
+/** A watch that the node makes for a call of its own etcd. It counts towards the limits like a client's. */
 import type { StoredRange } from '../../../execution/commands/history/reader.js';
+import type { Backend } from '../backend.js';
 import { Call, type Wire } from '../call.js';
-import type { Cluster } from '../cluster.js';
 import { type Int64, types } from '../messages.js';
 import type { Watches } from './watches.js';
 
@@ -18,7 +18,7 @@ interface Response {
 
 /** Yields the events after a revision. It ends with `call`, and when the watcher is canceled, as by a compaction. */
 export async function* eventsOf(
-  { cluster, watches, call }: { readonly cluster: Cluster; readonly watches: Watches; readonly call: Call },
+  { backend, watches, call }: { readonly backend: Backend; readonly watches: Watches; readonly call: Call },
   range: StoredRange,
   after: number,
 ): AsyncGenerator<Event> {
@@ -40,7 +40,7 @@ export async function* eventsOf(
     end: () => inner.close(),
     abort: () => inner.close(),
   };
-  const inner = new Call(wire, cluster.node.connections.memory, true);
+  const inner = new Call(wire, backend.node.connections.memory, true);
   const close = (): void => inner.close();
   inner.closers.add(() => wake());
   call.closers.add(close);

@@ -8,7 +8,7 @@
  */
 import type { Socket } from '../../../shared/env/env.js';
 import type { ClientMemory } from './memory/client-memory.js';
-import { Lease, type Pool } from './memory/pool.js';
+import { Allocation, type Pool } from './memory/pool.js';
 
 /** Chunks are joined into blocks, so that very short ones cost no more memory than the budget counts. */
 export const blockBytes = 65_536;
@@ -21,7 +21,7 @@ export class Backlog {
   /** Seconds in which the client read nothing. Counted in `checkStall` calls, so a pause of the node does not count. */
   stallSeconds = 0;
   readonly blockBytes: number;
-  readonly #lease: Lease;
+  readonly #allocation: Allocation;
   readonly #replyPool: Pool;
   #blocks: Buffer[] = [];
   /** The number of bytes used in the last block. */
@@ -32,7 +32,7 @@ export class Backlog {
   constructor({ pools }: ClientMemory, bytesPerBlock = blockBytes) {
     this.blockBytes = bytesPerBlock;
     this.#lastBlockBytes = bytesPerBlock;
-    this.#lease = new Lease(pools.backlogs);
+    this.#allocation = new Allocation(pools.backlogs);
     this.#replyPool = pools.replies;
   }
 
@@ -42,7 +42,7 @@ export class Backlog {
 
   /** Whether the node has to stop reading. */
   get isFull(): boolean {
-    const { limitBytes, bytes } = this.#lease.pool;
+    const { limitBytes, bytes } = this.#allocation.pool;
     return !this.hasFin && this.bytes >= limitBytes - bytes - this.#replyPool.bytes;
   }
 
@@ -51,7 +51,7 @@ export class Backlog {
    * it must leave half of the pool free.
    */
   get isFullForBlocked(): boolean {
-    const { limitBytes, bytes } = this.#lease.pool;
+    const { limitBytes, bytes } = this.#allocation.pool;
     return !this.hasFin && (this.bytes < 1024 ** 2 ? bytes >= limitBytes : bytes >= limitBytes / 2);
   }
 
@@ -60,7 +60,7 @@ export class Backlog {
     for (let at = 0; at < chunk.length; ) {
       if (this.#lastBlockBytes === this.blockBytes) {
         this.#blocks.push(Buffer.allocUnsafeSlow(this.blockBytes));
-        this.#lease.resize(this.bytes);
+        this.#allocation.resize(this.bytes);
         this.#lastBlockBytes = 0;
       }
       const piece = chunk.subarray(at, at + this.blockBytes - this.#lastBlockBytes);
@@ -73,12 +73,12 @@ export class Backlog {
   /** Removes and returns the oldest block. The owner discards a backlog once it is empty. */
   shift(): Uint8Array {
     const block = this.#blocks.shift()!;
-    this.#lease.resize(this.bytes);
+    this.#allocation.resize(this.bytes);
     return this.#blocks.length > 0 ? block : block.subarray(0, this.#lastBlockBytes);
   }
 
   clear(): void {
-    this.#lease.release();
+    this.#allocation.release();
     this.#blocks = [];
   }
 

@@ -24,7 +24,7 @@ import { isExecutable, type RedisCommand } from '../../../shared/protocol/redis-
 import type { Connection } from './connection.js';
 import { LargeInputBuffer } from './gathered.js';
 import type { Input } from './input.js';
-import { Lease, type Pool } from './memory/pool.js';
+import { Allocation, type Pool } from './memory/pool.js';
 
 interface Dependencies {
   readonly limits: Limits;
@@ -47,8 +47,8 @@ export class LargeRequests {
   readonly #executor: Dependencies;
   readonly #input: Input;
   readonly #pool: Pool;
-  /** The memory lease of each connection whose large request or queue is still arriving. */
-  readonly #leases = new Map<Connection, Lease>();
+  /** The memory allocation of each connection whose large request or queue is still arriving. */
+  readonly #allocations = new Map<Connection, Allocation>();
 
   constructor(executor: Dependencies, input: Input, pool: Pool) {
     this.#executor = executor;
@@ -61,7 +61,7 @@ export class LargeRequests {
     // A request's first chunk has already been read and cannot wait, so reject it if the pool is far over its limit.
     const { limits } = this.#executor;
     const isFull = this.#pool.bytes > this.#pool.limitBytes + limits.replyBytes + requestBytesOf(limits);
-    if (isFull && !this.#leases.has(connection)) inputBuffer.refusal = failure('requestsFull');
+    if (isFull && !this.#allocations.has(connection)) inputBuffer.refusal = failure('requestsFull');
     return inputBuffer;
   }
 
@@ -165,9 +165,9 @@ export class LargeRequests {
     const stream = new PackedArgs(packed.blocks);
     const name = stream.take(1);
     const isBulk = packed.count > maxArgs || (bytes > roundBytes && commandNamed(name[0]!)!.needs !== 'publish');
-    const lease = this.#detach(connection)!;
+    const allocation = this.#detach(connection)!;
     const request = isBulk ? { args: name, packed } : { args: name.concat(stream.take(maxArgs)) };
-    return { request, release: () => lease.release() };
+    return { request, release: () => allocation.release() };
   }
 
   /** Drops a connection's large MULTI queue. With `all`, also drops its incomplete large request. */
@@ -183,38 +183,38 @@ export class LargeRequests {
     this.#reserve(connection);
   }
 
-  /** Charges the connection's lease for the large input received so far, and reserves memory for the next bytes. */
+  /** Counts the large input received so far, and reserves memory for the next bytes. */
   #reserve(connection: Connection): void {
     const incompleteInputs = incompleteInputOf(connection);
     if (incompleteInputs.length === 0) return void this.#detach(connection)?.release();
-    const lease = this.#leases.get(connection) ?? this.#newLease(connection);
+    const allocation = this.#allocations.get(connection) ?? this.#newAllocation(connection);
     const receivedBytes = incompleteInputs.reduce((sum, { bytes }) => sum + bytes, 0);
     const wantedBytes = receivedBytes + (incompleteInputs[0]!.remainingArgBytes || reserveAheadBytes);
-    lease.resize(Math.max(lease.bytes, receivedBytes));
+    allocation.resize(Math.max(allocation.bytes, receivedBytes));
     const onGranted = (): void => this.#setWaiting(connection, false);
-    this.#setWaiting(connection, !this.#pool.reserve(lease, wantedBytes, onGranted));
+    this.#setWaiting(connection, !this.#pool.reserve(allocation, wantedBytes, onGranted));
   }
 
-  #newLease(connection: Connection): Lease {
+  #newAllocation(connection: Connection): Allocation {
     const isBeingRead = () =>
       !connection.awaitsMemory && !this.#input.isHolding && (!connection.isSlotHeld || connection.clogged);
-    const lease: Lease = new Lease(this.#pool, {
-      isAwaited: () => this.#leases.get(connection) === lease && isBeingRead(),
+    const allocation: Allocation = new Allocation(this.#pool, {
+      isAwaited: () => this.#allocations.get(connection) === allocation && isBeingRead(),
       transferredBytes: () => connection.inputBytes,
       evict: () => this.#refuse(connection, tooSlowFailure),
     });
-    this.#leases.set(connection, lease);
-    return lease;
+    this.#allocations.set(connection, allocation);
+    return allocation;
   }
 
-  /** Removes and returns the connection's lease, when no more input is expected for it. */
-  #detach(connection: Connection): Lease | undefined {
-    const lease = this.#leases.get(connection);
-    this.#leases.delete(connection);
+  /** Removes and returns the connection's allocation, when no more input is expected for it. */
+  #detach(connection: Connection): Allocation | undefined {
+    const allocation = this.#allocations.get(connection);
+    this.#allocations.delete(connection);
     // Reserving 0 bytes cancels any reservation that is still waiting.
-    if (lease) this.#pool.reserve(lease, 0, () => {});
+    if (allocation) this.#pool.reserve(allocation, 0, () => {});
     this.#setWaiting(connection, false);
-    return lease;
+    return allocation;
   }
 
   #setWaiting(connection: Connection, waits: boolean): void {

@@ -8,7 +8,7 @@
 
 import type { ReplicaApi } from '../../../core/replica/api.js';
 import type { Connection } from './connection.js';
-import { Lease, type Pool } from './memory/pool.js';
+import { Allocation, type Pool } from './memory/pool.js';
 
 /** Work is counted in bytes. A message and a write each cost this much in addition to their length. */
 const messageCost = 32;
@@ -21,13 +21,13 @@ export class MessageQueue {
   readonly #write: (connection: Connection, block: string) => void;
   /** The queued messages by connection, longest waiting first. */
   readonly #messages = new Map<Connection, string[]>();
-  /** The queue's memory lease, released when it is empty. It overestimates, since subscribers share message strings. */
-  readonly #lease: Lease;
+  /** The queue's memory, released when it is empty. It overestimates, since subscribers share message strings. */
+  readonly #allocation: Allocation;
   #isScheduled = false;
 
   constructor(replica: ReplicaApi, pool: Pool, write: (connection: Connection, block: string) => void) {
     this.#replica = replica;
-    this.#lease = new Lease(pool);
+    this.#allocation = new Allocation(pool);
     this.#write = write;
   }
 
@@ -35,19 +35,19 @@ export class MessageQueue {
     const messages = this.#messages.get(connection);
     if (messages) messages.push(message);
     else this.#messages.set(connection, [message]);
-    this.#lease.resize(this.#lease.bytes + message.length + messageCost);
+    this.#allocation.resize(this.#allocation.bytes + message.length + messageCost);
     this.#schedule();
   }
 
   /** If the queue is full, returns a promise that resolves when it is empty. */
   space(): Promise<void> | undefined {
-    const { pool } = this.#lease;
+    const { pool } = this.#allocation;
     return pool.hasSpace() ? undefined : pool.space();
   }
 
   /** Writes a connection's queued messages now. Returns the work done, in the units of `sliceCost`. */
   flush(connection: Connection): number {
-    const messages = this.#lease.bytes > 0 && this.#messages.get(connection);
+    const messages = this.#allocation.bytes > 0 && this.#messages.get(connection);
     if (!messages) return 0;
     this.#messages.delete(connection);
     const block = messages.join('');
@@ -69,6 +69,6 @@ export class MessageQueue {
       if (cost >= sliceCost) return void this.#schedule();
       cost += this.flush(connection);
     }
-    this.#lease.release();
+    this.#allocation.release();
   }
 }

@@ -25,7 +25,7 @@ import type { Connection } from './connection.js';
 import type { ConnectionLimiter } from './connection-limiter.js';
 import type { Input } from './input.js';
 import type { ClientMemory } from './memory/client-memory.js';
-import type { Lease, Pool } from './memory/pool.js';
+import type { Allocation, Pool } from './memory/pool.js';
 import { MessageQueue } from './message-queue.js';
 import { PacedSocket } from './paced-socket.js';
 import { UnreadOutput } from './unread.js';
@@ -88,7 +88,7 @@ export class Output {
   /** Writes part of a long reply from borrowed memory, which is copied only if the socket does not take it at once. */
   copyLong(connection: Connection, bytes: Uint8Array, turnBytes: number): void {
     if (!connection.unread?.bytes || connection.client!.replies !== 'on') this.copy(connection, bytes, 0, bytes.length);
-    else this.#writeLong(connection, [Buffer.from(bytes)], connection.unread.leaseOfReply(turnBytes));
+    else this.#writeLong(connection, [Buffer.from(bytes)], connection.unread.allocationOfReply(turnBytes));
   }
 
   /**
@@ -101,9 +101,10 @@ export class Output {
     if (isText && reply.length < budgetedBytes) return void this.#writeShort(connection, reply);
     const bytes = isText ? reply.length : sizeOf(reply);
     const unread = this.#unreadOf(connection);
-    const replyLease = unread.leaseOfReply(turnBytes ?? bytes);
-    const lease = replyLease.pool.hasSpace() || turnBytes || bytes > shortReplyBytes ? replyLease : unread.overflow;
-    this.#writeLong(connection, isText ? [Buffer.from(reply, 'latin1')] : reply.chunks, lease);
+    const replyAllocation = unread.allocationOfReply(turnBytes ?? bytes);
+    const allocation =
+      replyAllocation.pool.hasSpace() || turnBytes || bytes > shortReplyBytes ? replyAllocation : unread.overflow;
+    this.#writeLong(connection, isText ? [Buffer.from(reply, 'latin1')] : reply.chunks, allocation);
   }
 
   /** Writes a push, such as a pub/sub message. Disconnects subscribers that have too much unread output. */
@@ -118,8 +119,8 @@ export class Output {
     }
     const pool = this.#pool;
     while (queued > toleratedUnreadBytes && !connection.isEnded && pool.bytes > maxPoolUsageRatio * pool.limitBytes) {
-      const [slowestLease] = pool.subscribers;
-      (slowestLease && slowestLease.bytes > queued ? slowestLease.holder : connection.unread)!.evict();
+      const [slowestAllocation] = pool.subscribers;
+      (slowestAllocation && slowestAllocation.bytes > queued ? slowestAllocation.holder : connection.unread)!.evict();
     }
   }
 
@@ -131,14 +132,14 @@ export class Output {
   }
 
   /** Writes long output in parts as the socket drains, so that subscribers can share a message's chunks. */
-  #writeLong(connection: Connection, chunks: readonly Uint8Array[], lease: Lease): void {
+  #writeLong(connection: Connection, chunks: readonly Uint8Array[], allocation: Allocation): void {
     this.messages.flush(connection);
     if (connection.isEnded) return;
     connection.paced ??= new PacedSocket(connection.socket);
     connection.socket = connection.paced;
     let bytes = 0;
     for (const chunk of chunks) {
-      connection.paced.add(chunk, lease);
+      connection.paced.add(chunk, allocation);
       bytes += chunk.length;
     }
     this.#pumpSoon(connection);

@@ -1,7 +1,7 @@
 /** A socket wrapper that sends long output in parts as the client reads. Later writes queue behind that output. */
 
 import type { Socket, SocketHandlers } from '../../../shared/env/env.js';
-import type { Lease } from './memory/pool.js';
+import type { Allocation } from './memory/pool.js';
 
 const maxWriteBytes = 128 * 1024;
 /** After writing this many bytes to one client, the node yields to other clients. */
@@ -9,8 +9,8 @@ const bytesPerSlice = 4 * 1024 ** 2;
 
 interface PendingChunk {
   readonly bytes: Uint8Array;
-  /** The chunk's memory lease. Undefined for short output, which counts as queued. */
-  readonly lease: Lease | undefined;
+  /** The chunk's memory allocation. Undefined for short output, which counts as queued. */
+  readonly allocation: Allocation | undefined;
 }
 
 export class PacedSocket implements Socket {
@@ -64,9 +64,9 @@ export class PacedSocket implements Socket {
     return this.#socket.queued > 0;
   }
 
-  add(bytes: Uint8Array, lease?: Lease): void {
-    this.#pendingChunks.set(this.#firstChunkNumber + this.#pendingChunks.size, { bytes, lease });
-    if (lease) lease.pool.share(lease, bytes, 1);
+  add(bytes: Uint8Array, allocation?: Allocation): void {
+    this.#pendingChunks.set(this.#firstChunkNumber + this.#pendingChunks.size, { bytes, allocation });
+    if (allocation) allocation.pool.share(allocation, bytes, 1);
     else this.#shortOutputBytes += bytes.length;
   }
 
@@ -101,10 +101,10 @@ export class PacedSocket implements Socket {
   }
 
   #shift(): void {
-    const { bytes, lease } = this.#pendingChunks.get(this.#firstChunkNumber)!;
+    const { bytes, allocation } = this.#pendingChunks.get(this.#firstChunkNumber)!;
     this.#pendingChunks.delete(this.#firstChunkNumber++);
     this.#writtenBytes = 0;
-    if (lease) lease.pool.share(lease, bytes, -1);
+    if (allocation) allocation.pool.share(allocation, bytes, -1);
     else this.#shortOutputBytes -= bytes.length;
   }
 

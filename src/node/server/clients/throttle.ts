@@ -21,7 +21,7 @@ import type { ReplicaApi } from '../../../core/replica/api.js';
 import { commandNamed } from '../../../execution/commands/table/lookup.js';
 import type { Timer } from '../../../shared/env/env.js';
 import type { Connection } from './connection.js';
-import { Lease, type Pool, stallBytesPerMs } from './memory/pool.js';
+import { Allocation, type Pool, stallBytesPerMs } from './memory/pool.js';
 
 /** A chunk of at least this size makes its connection a sender. It is the size of a full TLS record. */
 const longChunkBytes = 16_384;
@@ -61,7 +61,7 @@ interface Sender {
 export class Throttle {
   readonly #replica: ReplicaApi;
   /** The bytes that all senders together count against the budget. */
-  readonly #lease: Lease;
+  readonly #allocation: Allocation;
   /** The maximum bytes that one sender counts against the budget. */
   readonly #maxSenderBytes: number;
   readonly #onThrottleChanged: (connection: Connection) => void;
@@ -81,7 +81,7 @@ export class Throttle {
   /** `onThrottleChanged` is called when the result of `isThrottled` changes for a connection. */
   constructor(replica: ReplicaApi, pool: Pool, onThrottleChanged: (connection: Connection) => void) {
     this.#replica = replica;
-    this.#lease = new Lease(pool);
+    this.#allocation = new Allocation(pool);
     this.#maxSenderBytes = pool.limitBytes / 2;
     this.#onThrottleChanged = onThrottleChanged;
   }
@@ -186,13 +186,13 @@ export class Throttle {
   admit(): void {
     this.#iterationBytes = 0;
     this.#isBudgetUsedUp = false;
-    this.#lease.resize(0);
+    this.#allocation.resize(0);
     if (this.#senders.size === 0) return;
     const { env, store, wake } = this.#replica;
     const now = this.#replica.now();
     const elapsedMs = Math.min(now - this.#checkedAt, tickMs);
     this.#checkedAt = now;
-    const { pool } = this.#lease;
+    const { pool } = this.#allocation;
     const exceedsBudget = this.#update(now, elapsedMs) > pool.limitBytes;
     this.#isCrowded = exceedsBudget && (this.#isCrowded || (store.isClientMemoryLow?.() ?? false));
     let exemptConnection: Connection | undefined;
@@ -205,7 +205,7 @@ export class Throttle {
       if (waits) store.keepTransactionAlive?.(connection.slot);
       this.#setWaiting(connection, sender, waits);
       const charge = waits ? sender.bytes : chargeOf(sender, this.#maxSenderBytes, this.#isCrowded);
-      this.#lease.resize(pool.bytes + Math.ceil(charge));
+      this.#allocation.resize(pool.bytes + Math.ceil(charge));
     }
     this.#isBudgetUsedUp = !pool.hasSpace();
     if (!this.#isBudgetUsedUp || this.#timer) return;
@@ -240,7 +240,7 @@ export class Throttle {
   #setWaiting(connection: Connection, sender: Sender, waits: boolean): void {
     if (sender.waits === waits) return;
     sender.waits = waits;
-    this.#lease.pool.throttledCount += waits ? 1 : -1;
+    this.#allocation.pool.throttledCount += waits ? 1 : -1;
     this.#onThrottleChanged(connection);
   }
 }

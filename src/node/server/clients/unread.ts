@@ -1,10 +1,10 @@
-/** The output that one client has not read: its leases, and the client's progress. */
+/** The output that one client has not read: its allocations, and the client's progress. */
 
 import { mediumBytes } from '../../../execution/commands/replies/chunks.js';
 import { type Client, typeOf } from '../../../execution/executor/client.js';
 import type { Socket } from '../../../shared/env/env.js';
 import type { ClientMemory } from './memory/client-memory.js';
-import { type Holder, Lease } from './memory/pool.js';
+import { Allocation, type Holder } from './memory/pool.js';
 import type { PacedSocket } from './paced-socket.js';
 
 /** The memory overhead of each write that is queued in a socket. */
@@ -20,13 +20,13 @@ interface Traffic {
 }
 
 export class UnreadOutput implements Holder {
-  readonly short: Lease;
-  readonly messages: Lease;
-  /** The lease for long replies that did not fit in their own pool. */
-  readonly overflow: Lease;
+  readonly short: Allocation;
+  readonly messages: Allocation;
+  /** The allocation for long replies that did not fit in their own pool. */
+  readonly overflow: Allocation;
   readonly evict: () => void;
-  readonly #mediumLease: Lease;
-  readonly #longLease: Lease;
+  readonly #mediumAllocation: Allocation;
+  readonly #longAllocation: Allocation;
   readonly #connection: Traffic;
   /** The socket's queued bytes when last measured, and the estimated number of queued writes. */
   #lastUnsentBytes = 0;
@@ -39,11 +39,11 @@ export class UnreadOutput implements Holder {
 
   constructor(connection: Traffic, { pools }: ClientMemory, evict: () => void) {
     this.#connection = connection;
-    this.short = new Lease(pools.replies, this);
-    this.#mediumLease = new Lease(pools.medium_replies, this);
-    this.#longLease = new Lease(pools.long_replies, this);
-    this.messages = new Lease(pools.long_messages, this);
-    this.overflow = new Lease(pools.replies, this);
+    this.short = new Allocation(pools.replies, this);
+    this.#mediumAllocation = new Allocation(pools.medium_replies, this);
+    this.#longAllocation = new Allocation(pools.long_replies, this);
+    this.messages = new Allocation(pools.long_messages, this);
+    this.overflow = new Allocation(pools.replies, this);
     this.evict = evict;
   }
 
@@ -52,11 +52,11 @@ export class UnreadOutput implements Holder {
   }
 
   get #replyBytes(): number {
-    return this.#mediumLease.bytes + this.#longLease.bytes + this.overflow.bytes;
+    return this.#mediumAllocation.bytes + this.#longAllocation.bytes + this.overflow.bytes;
   }
 
-  leaseOfReply(bytes: number): Lease {
-    return bytes > mediumBytes ? this.#longLease : this.#mediumLease;
+  allocationOfReply(bytes: number): Allocation {
+    return bytes > mediumBytes ? this.#longAllocation : this.#mediumAllocation;
   }
 
   count(): void {

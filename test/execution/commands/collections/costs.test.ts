@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
+import { Budget } from '../../../../src/execution/budget/budget.js';
 import { Pages } from '../../../../src/execution/commands/collections/pages.js';
 import { runRequest, shortBudget } from '../../../../src/execution/executor/run-request.js';
-import { Budget } from '../../../../src/execution/lua/budget.js';
 import { keyspaceOver } from '../../../support/keyspace.js';
 import { stillClock } from '../../../support/still-clock.js';
 import { countCosts } from './costs.js';

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { trashEndKey, trashStartKey } from '../../../../src/core/store/collections.js';
 import type { Effect } from '../../../../src/core/store/rounds.js';
 import { EntryType, logicalSize, type Store } from '../../../../src/core/store/store.js';
+import { Budget } from '../../../../src/execution/budget/budget.js';
 import { freeTrash, hasTrash } from '../../../../src/execution/commands/collections/trash.js';
 import { type Changes, Keyspace, type Source } from '../../../../src/execution/commands/keyspace.js';
 import { type Limits, maxLimits } from '../../../../src/execution/commands/limits.js';
@@ -10,7 +11,6 @@ import type { Reply } from '../../../../src/execution/commands/replies/reply.js'
 import { seededRandom } from '../../../../src/execution/commands/scripts/seeded.js';
 import { effectsOf, RoundPages } from '../../../../src/execution/executor/effects.js';
 import { type Program, runRequest } from '../../../../src/execution/executor/run-request.js';
-import { Budget } from '../../../../src/execution/lua/budget.js';
 import { Harness } from '../../../core/store/harness.js';
 import { atVersion, roundOf } from '../../../core/store/rounds.js';
 import { context } from '../../../support/keyspace.js';

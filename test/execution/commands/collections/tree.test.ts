@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ValueType } from '../../../../src/core/store/collections.js';
+import { Budget } from '../../../../src/execution/budget/budget.js';
 import { type Collection, open } from '../../../../src/execution/commands/collections/collection.js';
 import type { Tree, TreeItem } from '../../../../src/execution/commands/collections/tree.js';
 import { maxLimits } from '../../../../src/execution/commands/limits.js';
 import { seededRandom } from '../../../../src/execution/commands/scripts/seeded.js';
 import { type Program, runRequest } from '../../../../src/execution/executor/run-request.js';
-import { Budget } from '../../../../src/execution/lua/budget.js';
 import { keyspaceOver, MapSource, scriptOf } from '../../../support/keyspace.js';
 import { type Checked, check } from './tree-checker.js';
 

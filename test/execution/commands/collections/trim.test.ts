@@ -12,13 +12,13 @@ import {
 import { logicalSize, type Store } from '../../../../src/core/store/store.js';
 import { JsStore } from '../../../../src/core/store/twin/js-store.js';
 import { WasmStore } from '../../../../src/core/store/wasm-store.js';
+import { Budget } from '../../../../src/execution/budget/budget.js';
 import { u32At } from '../../../../src/execution/commands/collections/entries.js';
 import type { Changes, Keyspace } from '../../../../src/execution/commands/keyspace.js';
 import { Failure } from '../../../../src/execution/commands/replies/reply.js';
 import { minId, u64 } from '../../../../src/execution/commands/streams/ids.js';
 import { packFields } from '../../../../src/execution/commands/streams/stream.js';
 import { type Part, runRequest, shortBudget } from '../../../../src/execution/executor/run-request.js';
-import { Budget } from '../../../../src/execution/lua/budget.js';
 import { Dice } from '../../../core/store/dice.js';
 import { testOptions } from '../../../core/store/harness.js';
 import { scriptOf } from '../../../support/keyspace.js';

@@ -1,14 +1,14 @@
 /** What watchers, calls and leases give back when they end. */
 import { expect, it } from 'vitest';
-import { Lease } from '../../../../src/node/server/clients/memory/pool.js';
-import { servicesOf } from '../../../../tools/sim/workloads/etcd/client.js';
+import { Allocation } from '../../../../src/node/server/clients/memory/pool.js';
+import { etcdServerOf } from '../../../../tools/sim/workloads/etcd/client.js';
 import { all, numbered, scene } from './scene.js';
 
 it('gives the places of watchers that have ended to new ones', async () => {
   const { cluster, watch } = await scene();
   const requests = Array(1_000).fill({ key: 'h/'.padEnd(16_000, 'k') });
   (await watch(...requests)).stream.close();
-  await cluster.until(() => servicesOf(cluster.node(2))!.figures.watchers === 0);
+  await cluster.until(() => etcdServerOf(cluster.node(2))!.figures.watchers === 0);
   const { responses } = await watch(...requests);
   expect(responses.filter(({ canceled }) => canceled)).toHaveLength(0);
 });
@@ -22,12 +22,12 @@ it('keeps no place in a pool for a large revision whose events are all filtered'
   await cluster.until(() => events().length === 1);
   // Only the oldest reservation of a pool may exceed it.
   const pool = nodeOf(2).connections.memory.pools.medium_replies;
-  expect(pool.reserve(new Lease(pool), pool.limitBytes + 1, () => {})).toBe(true);
+  expect(pool.reserve(new Allocation(pool), pool.limitBytes + 1, () => {})).toBe(true);
 });
 
 it('counts a call whose client has left until its work ends', async () => {
   const { cluster, client, pooledBytes } = await scene();
-  const { load } = servicesOf(cluster.node(2))!;
+  const { load } = etcdServerOf(cluster.node(2))!;
   for (const { disk } of cluster.nodes) disk.hold();
   const stream = client.open('Put', { message() {}, end() {} });
   stream.send({ key: 'h/a', value: 'v'.repeat(10_000) });

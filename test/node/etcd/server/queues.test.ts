@@ -1,7 +1,7 @@
 /** The services Lock and Election. */
 import { expect, it } from 'vitest';
 import type { Status } from '../../../../src/node/etcd/errors.js';
-import { type Response, servicesOf } from '../../../../tools/sim/workloads/etcd/client.js';
+import { etcdServerOf, type Response } from '../../../../tools/sim/workloads/etcd/client.js';
 import { all, keysOf, scene } from './scene.js';
 
 async function withLeases() {
@@ -44,7 +44,7 @@ it('leaves no key and no watcher of a waiter that disconnects, and grants nothin
   const { cluster, call, begin, keys } = await withLeases();
   await call('Lock', { name: 'h/q', lease: 10 });
   const [leaving, expiring] = [await begin('Lock', { lease: 11 }), await begin('Lock', { lease: 12 })];
-  const services = servicesOf(cluster.node(2))!;
+  const services = etcdServerOf(cluster.node(2))!;
   expect([services.figures.watchers, services.load.calls]).toEqual([2, 2]);
   leaving.stream.close();
   await cluster.sleep(200);
@@ -81,7 +81,7 @@ it('does not take the lock from a client that has asked again on another node', 
   await clientOf(1).call('Lock', { name: 'h/q', lease: 11 });
   await cluster.sleep(20_000);
   cluster.heal();
-  await cluster.until(() => servicesOf(cluster.node(2))!.load.calls === 0);
+  await cluster.until(() => etcdServerOf(cluster.node(2))!.load.calls === 0);
   expect(await keys()).toEqual(['h/q/b']);
 });
 
@@ -100,7 +100,7 @@ it('elects one candidate at a time, and shows an observer each value of a leader
   await expect(call('Proclaim', { leader, value: 'late' })).rejects.toThrow('election: not leader');
   await expect(call('Resign', {})).rejects.toThrow('"leader" field must be provided');
   observer.stream.close();
-  await cluster.until(() => servicesOf(cluster.node(2))!.load.calls === 0);
+  await cluster.until(() => etcdServerOf(cluster.node(2))!.load.calls === 0);
 });
 
 it('ends its waiters when the node stops', async () => {

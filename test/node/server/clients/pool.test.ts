@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Lease, maxBlockedMs, maxStallMs, Pool, tickMs } from '../../../../src/node/server/clients/memory/pool.js';
+import { Allocation, maxBlockedMs, maxStallMs, Pool, tickMs } from '../../../../src/node/server/clients/memory/pool.js';
 
 function newPool(limitBytes: number) {
   const deferred: (() => void)[] = [];
@@ -19,15 +19,15 @@ it('every request eventually gets its memory from the pool, and only the oldest 
   const sizes = fc.array(fc.array(fc.integer({ min: 1, max: 80 }), { minLength: 1, maxLength: 4 }), { maxLength: 8 });
   const property = fc.property(sizes, fc.infiniteStream(fc.nat()), (all, choices) => {
     const { pool, settle } = newPool(100);
-    const requests = all.map((steps) => ({ steps: [...steps], lease: new Lease(pool) }));
-    const [ready, begun] = [[...requests], new Set<Lease>()];
+    const requests = all.map((steps) => ({ steps: [...steps], allocation: new Allocation(pool) }));
+    const [ready, begun] = [[...requests], new Set<Allocation>()];
     while (ready.length > 0) {
       const request = ready.splice(choices.next().value % ready.length, 1)[0]!;
-      const { lease, steps } = request;
+      const { allocation, steps } = request;
       const granted = () => void ready.push(request);
-      begun.add(lease);
-      if (steps.length === 0 && begun.delete(lease)) lease.release();
-      else if (pool.reserve(lease, lease.bytes + steps.shift()!, granted)) granted();
+      begun.add(allocation);
+      if (steps.length === 0 && begun.delete(allocation)) allocation.release();
+      else if (pool.reserve(allocation, allocation.bytes + steps.shift()!, granted)) granted();
       settle();
       expect(pool.bytes - ([...begun][0]?.bytes ?? 0)).toBeLessThanOrEqual(100);
     }
@@ -38,11 +38,11 @@ it('every request eventually gets its memory from the pool, and only the oldest 
 
 it('the memory pool grants waiting reservations in arrival order', () => {
   const { pool, settle } = newPool(100);
-  const leases = [new Lease(pool), new Lease(pool), new Lease(pool)];
-  for (const [at, bytes] of [60, 100, 10].entries()) pool.reserve(leases[at]!, bytes, () => {});
-  leases[0]!.release();
+  const allocations = [new Allocation(pool), new Allocation(pool), new Allocation(pool)];
+  for (const [at, bytes] of [60, 100, 10].entries()) pool.reserve(allocations[at]!, bytes, () => {});
+  allocations[0]!.release();
   settle();
-  expect(leases.map(({ bytes }) => bytes)).toEqual([0, 100, 0]);
+  expect(allocations.map(({ bytes }) => bytes)).toEqual([0, 100, 0]);
 });
 
 it.each([
@@ -54,21 +54,21 @@ it.each([
 ])('evicts $what at $evictedAtMs ms', ({ use = 'reading', rate, isAwaited, othersWait, evictedAtMs }) => {
   const { pool } = newPool(100);
   let now = 0;
-  const holder = { isAwaited: () => isAwaited, transferredBytes: () => now * rate, evict: () => lease.release() };
-  const lease: Lease = new Lease(pool, holder);
-  lease.resize(100);
+  const holder = { isAwaited: () => isAwaited, transferredBytes: () => now * rate, evict: () => allocation.release() };
+  const allocation: Allocation = new Allocation(pool, holder);
+  allocation.resize(100);
   if (othersWait && use === 'reading') void pool.space();
-  if (use === 'sending') for (const one of [lease, new Lease(pool)]) pool.reserve(one, 100, () => {});
-  for (; lease.bytes > 0 && now < 60_000; now += tickMs) pool.tick();
-  expect(lease.bytes === 0 ? now : undefined).toBe(evictedAtMs);
+  if (use === 'sending') for (const one of [allocation, new Allocation(pool)]) pool.reserve(one, 100, () => {});
+  for (; allocation.bytes > 0 && now < 60_000; now += tickMs) pool.tick();
+  expect(allocation.bytes === 0 ? now : undefined).toBe(evictedAtMs);
 });
 
 it('the pool does not evict a reading client because an earlier reply was slow', () => {
   const { pool } = newPool(200);
-  const newReader = (): Lease => {
-    const holder = { isAwaited: () => true, transferredBytes: () => 0, evict: () => lease.release() };
-    const lease: Lease = new Lease(pool, holder);
-    return lease;
+  const newReader = (): Allocation => {
+    const holder = { isAwaited: () => true, transferredBytes: () => 0, evict: () => allocation.release() };
+    const allocation: Allocation = new Allocation(pool, holder);
+    return allocation;
   };
   const [stalled, reader] = [newReader(), newReader()];
   stalled.resize(200);

@@ -1,7 +1,7 @@
 /** A client of etcd's API in the simulation. It calls the services of one node without HTTP/2, after a short delay. */
 import type { Wire } from '../../../../src/node/etcd/call.js';
 import type { Status } from '../../../../src/node/etcd/errors.js';
-import { Services } from '../../../../src/node/etcd/etcd.js';
+import { EtcdServer } from '../../../../src/node/etcd/etcd.js';
 import type { Input } from '../../../../src/node/etcd/input.js';
 import { types } from '../../../../src/node/etcd/messages.js';
 import { type Method, methods } from '../../../../src/node/etcd/methods.js';
@@ -86,9 +86,9 @@ export function decodeResponse({ response: type }: Method, bytes: Uint8Array): R
 
 export const methodNamed = (name: string): Method => methods.find((method) => method.name === name)!;
 
-export function servicesOf({ running }: SimNode): Services | undefined {
+export function etcdServerOf({ running }: SimNode): EtcdServer | undefined {
   const node = (running as NodeRuntime | undefined)?.node;
-  return node && ((node.etcd as Services | undefined) ?? new Services(node));
+  return node && ((node.etcd as EtcdServer | undefined) ?? new EtcdServer(node));
 }
 
 export interface Handlers {
@@ -114,7 +114,7 @@ export class EtcdStream {
     this.#method = method;
     this.#handlers = handlers;
     this.#life = client.node.host.life;
-    const services = servicesOf(client.node);
+    const services = etcdServerOf(client.node);
     if (!services) this.#toClient(() => this.#end(broken));
     else
       this.#toNode(() => {

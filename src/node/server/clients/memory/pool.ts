@@ -1,5 +1,5 @@
 /**
- * One budget of client memory: its leases, the requests that wait for it, and the rule for stalled clients.
+ * One budget of client memory: its allocations, the requests that wait for it, and the rule for stalled clients.
  *
  * A request whose size is known *reserves* it. A request whose reply has an unknown size waits for `space`, and the
  * reply is then counted whatever its size, because it may be the only copy of what a write has removed.
@@ -23,8 +23,8 @@ export const maxStallMs = 10_000;
 /** The total time for which a lagging subscriber may delay other clients. It resets when the subscriber catches up. */
 export const maxSubscriberDelayMs = 1_000;
 /**
- * A client should read its leased output within `targetReadTimeMs`. It counts as slow once it is `minLagMs` behind that
- * pace.
+ * A client should read its allocated output within `targetReadTimeMs`. It counts as slow once it is `minLagMs` behind
+ * that pace.
  */
 const targetReadTimeMs = 5_000;
 const minLagMs = 200;
@@ -39,20 +39,20 @@ const waitThresholds = { read: 1, write: 1.5 };
 export type Use = keyof typeof waitThresholds;
 const uses = Object.keys(waitThresholds) as Use[];
 
-/** The client behind a lease. */
+/** The client behind an allocation. */
 export interface Holder {
-  /** Whether the lease is waiting for the client to send or read, rather than for the node. */
+  /** Whether the allocation is waiting for the client to send or read, rather than for the node. */
   isAwaited(): boolean;
   /** A running total of the bytes that the client has sent or read. */
   transferredBytes(): number;
   isSubscriber?(): boolean;
   /** Whether the client could get its output again by repeating a read. Such a client is evicted first. */
   hasOnlyRead?(): boolean;
-  /** Evicts the client. The implementation must release the lease. */
+  /** Evicts the client. The implementation must release the allocation. */
   evict(): void;
 }
 
-export class Lease {
+export class Allocation {
   bytes = 0;
   stallMs = 0;
   lagMs = 0;
@@ -60,7 +60,7 @@ export class Lease {
   /** The holder's `transferredBytes()` at the last tick. */
   transferredBytes: number | undefined;
   readonly pool: Pool;
-  /** The client that holds the lease. A lease without a holder is never evicted. */
+  /** The client that holds the allocation. An allocation without a holder is never evicted. */
   readonly holder: Holder | undefined;
 
   constructor(pool: Pool, holder?: Holder) {
@@ -68,12 +68,12 @@ export class Lease {
     this.holder = holder;
   }
 
-  /** Sets the lease's size without waiting, for memory that is already in use. */
+  /** Sets the allocation's size without waiting, for memory that is already in use. */
   resize(bytes: number): void {
     if (bytes !== this.bytes) this.pool.charge(this, bytes - this.bytes);
   }
 
-  /** Frees the lease's memory, and cancels its pending reservation. */
+  /** Frees the allocation's memory, and cancels its pending reservation. */
   release(): void {
     this.pool.withdraw(this);
     this.resize(0);
@@ -100,12 +100,12 @@ export class Pool {
   readonly limitBytes: number;
   readonly #defer: Timers['defer'];
   readonly #scheduleTick: () => void;
-  readonly #leases = new Set<Lease>();
-  /** All leases that have called `reserve`, oldest first, and the reservations that are still waiting. */
-  readonly #reservers = new Set<Lease>();
-  readonly #reservations = new Map<Lease, Reservation>();
+  readonly #allocations = new Set<Allocation>();
+  /** All allocations that have called `reserve`, oldest first, and the reservations that are still waiting. */
+  readonly #reservers = new Set<Allocation>();
+  readonly #reservations = new Map<Allocation, Reservation>();
   readonly #awaitingSpace: Record<Use, Waiter[]> = { read: [], write: [] };
-  /** The number of leases that hold each shared chunk. */
+  /** The number of allocations that hold each shared chunk. */
   readonly #chunkRefCounts = new Map<Uint8Array, number>();
   #isAdmitting = false;
 
@@ -135,59 +135,62 @@ export class Pool {
     return new Promise((resolve) => this.#awaitingSpace[use].push({ since, resolve }));
   }
 
-  /** Grows a lease to `bytes`. Returns false if it has to wait; `granted` is then called once the lease has grown. */
-  reserve(lease: Lease, bytes: number, granted: () => void): boolean {
-    this.#reservers.add(lease);
-    this.#reservations.delete(lease);
-    const isNextInLine = this.#reservations.size === 0 || this.#isOldest(lease);
-    if (bytes <= lease.bytes || (isNextInLine && this.#grant(lease, bytes))) return true;
-    this.#reservations.set(lease, { bytes, granted });
+  /** Grows an allocation to `bytes`. Returns false if it has to wait; `granted` is then called once it has grown. */
+  reserve(allocation: Allocation, bytes: number, granted: () => void): boolean {
+    this.#reservers.add(allocation);
+    this.#reservations.delete(allocation);
+    const isNextInLine = this.#reservations.size === 0 || this.#isOldest(allocation);
+    if (bytes <= allocation.bytes || (isNextInLine && this.#grant(allocation, bytes))) return true;
+    this.#reservations.set(allocation, { bytes, granted });
     this.#admitSoon();
     return false;
   }
 
-  withdraw(lease: Lease): void {
-    this.#reservations.delete(lease);
-    if (this.#reservers.delete(lease) && this.#reservations.size > 0) this.#admitSoon();
+  withdraw(allocation: Allocation): void {
+    this.#reservations.delete(allocation);
+    if (this.#reservers.delete(allocation) && this.#reservations.size > 0) this.#admitSoon();
   }
 
-  /** Adds a chunk to a lease, or removes it. The pool counts it once, however many leases hold it. */
-  share(lease: Lease, chunk: Uint8Array, change: 1 | -1): void {
+  /** Adds a chunk to an allocation, or removes it. The pool counts it once, however many allocations hold it. */
+  share(allocation: Allocation, chunk: Uint8Array, change: 1 | -1): void {
     const oldRefCount = this.#chunkRefCounts.get(chunk) ?? 0;
     const newRefCount = oldRefCount + change;
     if (newRefCount > 0) this.#chunkRefCounts.set(chunk, newRefCount);
     else this.#chunkRefCounts.delete(chunk);
-    this.charge(lease, change * chunk.length, oldRefCount > 0 && newRefCount > 0 ? 0 : change * chunk.length);
+    this.charge(allocation, change * chunk.length, oldRefCount > 0 && newRefCount > 0 ? 0 : change * chunk.length);
   }
 
-  charge(lease: Lease, bytes: number, poolBytes = bytes): void {
-    lease.bytes += bytes;
+  charge(allocation: Allocation, bytes: number, poolBytes = bytes): void {
+    allocation.bytes += bytes;
     this.bytes += poolBytes;
-    if (lease.bytes > 0) {
-      this.#leases.add(lease);
-      if (lease.holder) this.#scheduleTick();
+    if (allocation.bytes > 0) {
+      this.#allocations.add(allocation);
+      if (allocation.holder) this.#scheduleTick();
     } else {
-      this.#leases.delete(lease);
-      lease.stallMs = lease.lagMs = lease.delayMs = 0;
-      lease.transferredBytes = undefined;
+      this.#allocations.delete(allocation);
+      allocation.stallMs = allocation.lagMs = allocation.delayMs = 0;
+      allocation.transferredBytes = undefined;
     }
-    assert(lease.bytes >= 0 && this.bytes >= 0, 'client memory: more is released than was leased');
-    assert(this.#leases.size > 0 || this.bytes === 0, 'client memory: bytes are left without a lease');
+    assert(allocation.bytes >= 0 && this.bytes >= 0, 'client memory: more is released than was allocated');
+    assert(this.#allocations.size > 0 || this.bytes === 0, 'client memory: bytes are left without an allocation');
     if (bytes < 0 && this.waiters > this.throttledCount) this.#admitSoon();
   }
 
-  #isOldest(lease: Lease): boolean {
-    return this.#reservers.values().next().value === lease;
+  #isOldest(allocation: Allocation): boolean {
+    return this.#reservers.values().next().value === allocation;
   }
 
-  #fits(lease: Lease, bytes: number): boolean {
-    return this.bytes - lease.bytes + bytes <= this.limitBytes || this.#isOldest(lease);
+  #fits(allocation: Allocation, bytes: number): boolean {
+    return this.bytes - allocation.bytes + bytes <= this.limitBytes || this.#isOldest(allocation);
   }
 
-  #grant(lease: Lease, bytes: number): boolean {
-    if (!this.#fits(lease, bytes)) return false;
-    lease.resize(bytes);
-    assert(this.bytes <= this.limitBytes || this.#isOldest(lease), 'client memory: a reservation exceeds the limit');
+  #grant(allocation: Allocation, bytes: number): boolean {
+    if (!this.#fits(allocation, bytes)) return false;
+    allocation.resize(bytes);
+    assert(
+      this.bytes <= this.limitBytes || this.#isOldest(allocation),
+      'client memory: a reservation exceeds the limit',
+    );
     return true;
   }
 
@@ -199,11 +202,11 @@ export class Pool {
 
   #admit(): void {
     this.#isAdmitting = false;
-    for (const lease of this.#reservers) {
-      const reservation = this.#reservations.get(lease);
+    for (const allocation of this.#reservers) {
+      const reservation = this.#reservations.get(allocation);
       if (!reservation) continue;
-      if (!this.#grant(lease, Math.max(reservation.bytes, lease.bytes))) break;
-      this.#reservations.delete(lease);
+      if (!this.#grant(allocation, Math.max(reservation.bytes, allocation.bytes))) break;
+      this.#reservations.delete(allocation);
       reservation.granted();
     }
     for (const use of uses.filter((one) => this.hasSpace(one))) {
@@ -213,13 +216,13 @@ export class Pool {
   }
 
   get #hasBlockedWaiters(): boolean {
-    for (const [lease, { bytes }] of this.#reservations) if (!this.#fits(lease, bytes)) return true;
+    for (const [allocation, { bytes }] of this.#reservations) if (!this.#fits(allocation, bytes)) return true;
     return uses.some((use) => this.#awaitingSpace[use].length > 0 && !this.hasSpace(use));
   }
 
-  /** The subscribers' leases, largest first. */
-  get subscribers(): Lease[] {
-    return [...this.#leases].filter(({ holder }) => holder?.isSubscriber?.()).sort(largestFirst);
+  /** The subscribers' allocations, largest first. */
+  get subscribers(): Allocation[] {
+    return [...this.#allocations].filter(({ holder }) => holder?.isSubscriber?.()).sort(largestFirst);
   }
 
   /**
@@ -227,56 +230,60 @@ export class Pool {
    * remain.
    */
   tick(): boolean {
-    const heldLeases = [...this.#leases].filter(({ holder }) => holder);
-    const awaitedLeases = heldLeases.filter(measureProgress);
-    const stalledLeases = awaitedLeases.filter(({ stallMs }) => stallMs >= maxStallMs);
+    const heldAllocations = [...this.#allocations].filter(({ holder }) => holder);
+    const awaitedAllocations = heldAllocations.filter(measureProgress);
+    const stalledAllocations = awaitedAllocations.filter(({ stallMs }) => stallMs >= maxStallMs);
     if (this.#hasBlockedWaiters) this.#limitSubscribers();
-    for (const lease of stalledLeases.sort(largestFirst)) if (lease.bytes > 0 && this.#hasBlockedWaiters) evict(lease);
-    this.#limitSlowReaders(awaitedLeases.filter(({ bytes, lagMs }) => bytes > 0 && lagMs >= minLagMs));
-    return heldLeases.length > 0;
+    for (const allocation of stalledAllocations.sort(largestFirst))
+      if (allocation.bytes > 0 && this.#hasBlockedWaiters) evict(allocation);
+    this.#limitSlowReaders(awaitedAllocations.filter(({ bytes, lagMs }) => bytes > 0 && lagMs >= minLagMs));
+    return heldAllocations.length > 0;
   }
 
-  #limitSlowReaders(slowLeases: Lease[]): void {
-    if (!this.#hasBlockedWaiters || slowLeases.reduce((sum, { bytes }) => sum + bytes, 0) < this.limitBytes) return;
+  #limitSlowReaders(slowAllocations: Allocation[]): void {
+    if (!this.#hasBlockedWaiters || slowAllocations.reduce((sum, { bytes }) => sum + bytes, 0) < this.limitBytes)
+      return;
     this.blockedMs += tickMs;
     const isOverdue = ({ since }: Waiter): boolean => this.blockedMs - since >= maxBlockedMs;
     const overdueUse = uses.find((use) => this.#awaitingSpace[use].some(isOverdue));
     if (!overdueUse || this.hasSpace(overdueUse)) return;
     // Evict all slow read-only clients at once, or waiting slow readers would take their places one by one. Evict a
     // writing client only if space is still short, because its reply may be the only copy of the data that it removed.
-    for (const lease of slowLeases) if (lease.bytes > 0 && lease.holder!.hasOnlyRead?.()) evict(lease);
-    for (const lease of slowLeases.sort(largestFirst)) if (lease.bytes > 0 && !this.hasSpace(overdueUse)) evict(lease);
+    for (const allocation of slowAllocations)
+      if (allocation.bytes > 0 && allocation.holder!.hasOnlyRead?.()) evict(allocation);
+    for (const allocation of slowAllocations.sort(largestFirst))
+      if (allocation.bytes > 0 && !this.hasSpace(overdueUse)) evict(allocation);
   }
 
   #limitSubscribers(): void {
     let otherBytes = 0;
-    for (const { holder, bytes } of this.#leases) if (!holder?.isSubscriber?.()) otherBytes += bytes;
+    for (const { holder, bytes } of this.#allocations) if (!holder?.isSubscriber?.()) otherBytes += bytes;
     if (otherBytes >= this.limitBytes) return;
-    const laggingLeases = this.subscribers.filter(({ holder }) => holder!.isAwaited());
-    for (const lease of laggingLeases) lease.delayMs += tickMs;
-    for (const lease of laggingLeases) {
-      if (lease.delayMs < maxSubscriberDelayMs || !this.#hasBlockedWaiters) break;
-      evict(lease);
+    const laggingAllocations = this.subscribers.filter(({ holder }) => holder!.isAwaited());
+    for (const allocation of laggingAllocations) allocation.delayMs += tickMs;
+    for (const allocation of laggingAllocations) {
+      if (allocation.delayMs < maxSubscriberDelayMs || !this.#hasBlockedWaiters) break;
+      evict(allocation);
     }
   }
 }
 
-const largestFirst = (a: Lease, b: Lease): number => b.bytes - a.bytes;
+const largestFirst = (a: Allocation, b: Allocation): number => b.bytes - a.bytes;
 
-function evict(lease: Lease): void {
-  lease.holder!.evict();
-  assert(lease.bytes === 0, 'client memory: an evicted holder keeps its lease');
+function evict(allocation: Allocation): void {
+  allocation.holder!.evict();
+  assert(allocation.bytes === 0, 'client memory: an evicted holder keeps its allocation');
 }
 
-/** Updates a lease's `stallMs` and `lagMs`. Returns whether the node is waiting for its client. */
-function measureProgress(lease: Lease): boolean {
-  const total = lease.holder!.transferredBytes();
-  const isAwaited = lease.holder!.isAwaited();
-  const [bytes, awaitedMs] = [total - (lease.transferredBytes ?? total), isAwaited ? tickMs : 0];
-  lease.transferredBytes = total;
-  lease.stallMs = Math.min(Math.max(lease.stallMs + awaitedMs - bytes / stallBytesPerMs, 0), maxStallMs);
+/** Updates an allocation's `stallMs` and `lagMs`. Returns whether the node is waiting for its client. */
+function measureProgress(allocation: Allocation): boolean {
+  const total = allocation.holder!.transferredBytes();
+  const isAwaited = allocation.holder!.isAwaited();
+  const [bytes, awaitedMs] = [total - (allocation.transferredBytes ?? total), isAwaited ? tickMs : 0];
+  allocation.transferredBytes = total;
+  allocation.stallMs = Math.min(Math.max(allocation.stallMs + awaitedMs - bytes / stallBytesPerMs, 0), maxStallMs);
   // The lag may be negative, because a socket accepts bytes in bursts.
-  const lagMs = lease.lagMs + awaitedMs - (targetReadTimeMs * bytes) / Math.max(lease.bytes, 1);
-  lease.lagMs = Math.min(Math.max(lagMs, -maxLagMs), maxLagMs);
+  const lagMs = allocation.lagMs + awaitedMs - (targetReadTimeMs * bytes) / Math.max(allocation.bytes, 1);
+  allocation.lagMs = Math.min(Math.max(lagMs, -maxLagMs), maxLagMs);
   return isAwaited;
 }

@@ -15,7 +15,7 @@ import type { Socket, Timers } from '../../../../shared/env/env.js';
 import { FrameKind, FrameParser, maxVirtualConnections } from '../../../../shared/protocol/connections/multiplex.js';
 import { maxPreLoginBytes } from '../../users/logins.js';
 import type { ClientMemory } from '../memory/client-memory.js';
-import { type Holder, Lease } from '../memory/pool.js';
+import { Allocation, type Holder } from '../memory/pool.js';
 import { type Carrier, quotaBytes, VirtualSocket } from './virtual-socket.js';
 
 /** The most credit beyond their windows for all connections. */
@@ -52,8 +52,8 @@ export class SharedSocket implements Carrier, Holder {
   /** The connections that have something to send, in the order in which they are served. */
   readonly #scheduled = new Set<VirtualSocket>();
   readonly #withHeldInput = new Set<VirtualSocket>();
-  readonly #lentCredit: Lease;
-  readonly #unsentOutput: Lease;
+  readonly #lentCredit: Allocation;
+  readonly #unsentOutput: Allocation;
   readonly #parser = new FrameParser({
     head: (id, length, moreBytes) => this.#onHead(id, length, moreBytes),
     input: (bytes, missingBytes) => this.#receiver?.receive(bytes, missingBytes),
@@ -80,8 +80,8 @@ export class SharedSocket implements Carrier, Holder {
     this.#host = host;
     this.socket = socket;
     this.memory = host.memory;
-    this.#lentCredit = new Lease(host.memory.pools.backlogs);
-    this.#unsentOutput = new Lease(host.memory.pools.replies, this);
+    this.#lentCredit = new Allocation(host.memory.pools.backlogs);
+    this.#unsentOutput = new Allocation(host.memory.pools.replies, this);
   }
 
   /** Takes over the socket. `input` has followed the line MULTIPLEX. */

@@ -8,10 +8,10 @@
  * the next leader may begin it again.
  */
 
-import { DATABASE_COUNT } from '../../shared/protocol/databases.js';
-import { isLockKey, ownerEnd, ownerPrefix } from '../../shared/protocol/lock-keys.js';
-import { leasedKeyOf } from '../commands/coordination/leases.js';
-import type { Changes, Keyspace } from '../commands/keyspace.js';
+import { DATABASE_COUNT } from '../../../shared/protocol/databases.js';
+import { isLockKey, ownerEnd, ownerPrefix } from '../../../shared/protocol/lock-keys.js';
+import { leasedKeyOf } from '../../commands/coordination/leases.js';
+import type { Changes, Keyspace } from '../../commands/keyspace.js';
 
 /** Enough for a client to reconnect and renew. */
 const minTtlMs = 10_000;

@@ -1,7 +1,8 @@
 /** What every service needs of the node: headers, views of the keys, and the executor. */
 import { isCompactable } from '../../core/store/history.js';
 import type { WasmEtcd } from '../../core/store/wasm-etcd.js';
-import { type EtcdRequest, mayWrite, undeclared, wordsOf } from '../../execution/commands/etcd/requests.js';
+import { undeclared } from '../../execution/commands/etcd/errors.js';
+import { type EtcdRequest, mayWrite, wordsOf } from '../../execution/commands/etcd/requests.js';
 import type { EtcdResult } from '../../execution/commands/etcd/results.js';
 import { Transaction } from '../../execution/commands/etcd/transaction.js';
 import { Past } from '../../execution/commands/etcd/view.js';
@@ -31,7 +32,7 @@ export const allKeys = storedRange(0);
 /** It is shorter than the timeout of etcdctl, which then shows why there is no history. */
 const firstHistoryMs = 3_000;
 
-export class Cluster {
+export class Backend {
   readonly node: Node;
   readonly alarms: Alarms;
   #id: Int64 | undefined;

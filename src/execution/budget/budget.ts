@@ -1,8 +1,13 @@
 /**
  * The instruction budget of one script, or of all scripts of an EXEC. A step is about the time of a simple statement,
  * and other work counts as several. Steps are the same on every machine, however busy it is.
+ *
+ * Commands and etcd's requests count their work in the same steps (deferred-cost.ts). A request that overruns its
+ * budget on the node's own thread runs again on a worker thread.
  */
-import { ScriptEnd } from './values.js';
+
+/** An error that ends the script and that `pcall` cannot catch. */
+export class ScriptEnd extends Error {}
 
 /** The script has used up its instruction budget. It may still succeed with a larger one. */
 export class Overrun extends ScriptEnd {}

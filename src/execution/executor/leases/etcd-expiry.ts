@@ -13,6 +13,7 @@ import { be64, HISTORY_KEY, refreshKey } from '../../../core/store/history.js';
 import { Quarters } from '../../../core/store/reserve.js';
 import type { Timer } from '../../../shared/env/env.js';
 import { LOCAL_USER } from '../../../shared/protocol/local-admin.js';
+import { forgetCost, takeDeferredCost } from '../../budget/deferred-cost.js';
 import { bufferWrites } from '../../commands/etcd/evaluate.js';
 import {
   allEnded,
@@ -30,7 +31,6 @@ import { Past, Present } from '../../commands/etcd/view.js';
 import type { StoredRange } from '../../commands/history/reader.js';
 import type { Changes, Keyspace } from '../../commands/keyspace.js';
 import type { Reply } from '../../commands/replies/reply.js';
-import { forgetCost, takeDeferredCost } from '../../lua/deferred-cost.js';
 import { type Client, newClient } from '../client.js';
 import type { Call } from '../request.js';
 import { Slice } from '../slice.js';
