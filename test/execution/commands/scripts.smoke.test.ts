@@ -7,7 +7,7 @@ import { context, MapSource, scriptOf, smallLimits } from '../../support/keyspac
 
 // Node.js loads these itself. Under Vitest an import is undefined if the stack overflows while it is read.
 const built = createRequire(new URL('../../../dist/execution/', import.meta.url));
-const { Budget } = built('./lua/budget.js') as typeof import('../../../src/execution/budget/budget.js');
+const { Budget } = built('./budget/budget.js') as typeof import('../../../src/execution/budget/budget.js');
 const { encode } = built(
   './commands/replies/reply.js',
 ) as typeof import('../../../src/execution/commands/replies/reply.js');
