@@ -219,7 +219,7 @@ it('the index finds exactly the ranges that have a key', () => {
   );
 });
 
-it('refuses a new call that needs a leader at once, and lets an open one wait for a failover', async () => {
+it('refuses a new call that needs a leader at once, and lets an open or resumed stream wait for a failover', async () => {
   const { cluster, clientOf } = await scene();
   const { client, call, watch } = clientOf(2);
   client.needsLeader = true;
@@ -227,9 +227,10 @@ it('refuses a new call that needs a leader at once, and lets an open one wait fo
   cluster.kill(cluster.node(1));
   await cluster.sleep(20);
   await expect(call('Range', all)).rejects.toThrow('etcdserver: no leader');
+  const resumed = await watch(all);
   await clientOf(2).call('Put', { key: 'h/a' });
-  await cluster.until(() => events().length === 1);
-  expect(ends).toEqual([]);
+  await cluster.until(() => events().length + resumed.events().length === 2);
+  expect([ends, resumed.ends]).toEqual([[], []]);
 });
 
 it('keeps the watchers of a stream through an outage of a minute, and creates a new one after it', async () => {
