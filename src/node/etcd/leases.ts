@@ -26,7 +26,7 @@ const ttlTooLarge = refusal('outOfRange', 'etcdserver: too large lease TTL');
 const bytesPerStep = 64 * 1024;
 
 /** The id 0 names no lease, but its key must not be a prefix of the others. */
-const leaseOf = (id: Int64): string => idText(id).padStart(LEASE_BYTES, '\0');
+export const leaseOf = (id: Int64): string => idText(id).padStart(LEASE_BYTES, '\0');
 
 /** Without an id, the lease gets a random one. */
 export async function grantLease(backend: Backend, client: Client, id: string, seconds: number) {
@@ -48,33 +48,6 @@ export async function revoke(backend: Backend, client: Client, { ID }: LeaseRequ
   const ended = await backend.execute(client, ['revoke', leaseOf(ID)]);
   const { after } = ended.result[0] ? await backend.execute(client, ['release', leaseOf(ID)]) : ended;
   return { header: backend.header(after) };
-}
-
-/**
- * Renews several leases in one request, and answers each. A lease that does not exist has the TTL 0.
- *
- * Clients count a TTL from the reply, but the leader from its round. So a renewal that took long to commit is repeated
- * once, and what the last one took is subtracted.
- */
-export async function keepAlive(
-  backend: Backend,
-  client: Client,
-  requests: readonly LeaseRequest[],
-): Promise<object[]> {
-  const leases = [...new Set(requests.map(({ ID }) => leaseOf(ID)))];
-  const { replica } = backend.node;
-  const renew = async () => {
-    const startMs = replica.now();
-    const executed = await backend.execute(client, ['renew', leases]);
-    return { ...executed, pastSeconds: Math.floor((replica.now() - startMs) / 1_000) };
-  };
-  const first = await renew();
-  const { result, after, pastSeconds } = first.pastSeconds > 0 ? await renew() : first;
-  // 0 would say that the lease has ended.
-  const left = (ttl: number): number => ttl && Math.max(1, ttl - pastSeconds);
-  const seconds = new Map(leases.map((lease, at) => [lease, left(result[at] as number)]));
-  const header = backend.header(after);
-  return requests.map(({ ID }) => ({ header, ID, TTL: seconds.get(leaseOf(ID)) }));
 }
 
 /** Encodes a range of records, a page in each step. A record that comes or goes meanwhile may be missing. */

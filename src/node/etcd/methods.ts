@@ -3,7 +3,7 @@ import type { Type } from 'protobufjs/light.js';
 import type { Context } from './context.js';
 import type { Gathered } from './gather.js';
 import { execute, range, streamRange } from './kv.js';
-import { grant, keepAlive, list, revoke, timeToLive } from './leases.js';
+import { grant, list, revoke, timeToLive } from './leases.js';
 import {
   encode,
   type Int64,
@@ -95,9 +95,9 @@ export const methods: readonly Method[] = [
   ),
   method('Lease LeaseKeepAlive lease/keepalive', types.Lease, types.LeaseResponse, {
     open:
-      ({ backend, auth, call }) =>
+      ({ renewals, auth, call }) =>
       async (requests: LeaseRequest[]) => {
-        for (const response of await keepAlive(backend, auth.clientOf(call.wire, true), requests))
+        for (const response of await renewals.keepAlive(auth.clientOf(call.wire, true), requests))
           call.send([encode(types.LeaseResponse, response)]);
       },
   }),

@@ -1,5 +1,5 @@
 /** etcd's leases: their end, outages, and our other tools. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import {
   attachedIn,
   attachmentMark,
@@ -195,4 +195,14 @@ it('ends 2,000 leases that are due together within a second', async () => {
   expect((await call('LeaseLeases')).leases).toHaveLength(2_000);
   await cluster.sleep(6_000);
   expect((await call('LeaseLeases')).leases).toEqual([]);
+});
+
+it('renews the leases of many streams in one request', async () => {
+  const { call, client, settled, nodeOf } = await scene();
+  const ids = Array.from({ length: 50 }, (_, i) => i + 1);
+  for (const ID of ids) await call('LeaseGrant', { ID, TTL: 100 + ID });
+  const executeCall = vi.spyOn(nodeOf(2).executor.dispatcher, 'executeCall');
+  const replies = await settled(Promise.all([...ids, 99].map((ID) => client.call('LeaseKeepAlive', { ID }))));
+  expect(replies.map(({ TTL }) => TTL)).toEqual([...ids.map((ID) => 100 + ID), 0]);
+  expect(executeCall.mock.calls.length).toBeLessThan(10);
 });
