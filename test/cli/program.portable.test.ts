@@ -282,7 +282,7 @@ describe('--help', () => {
     expect(sections.join('|')).toMatch(
       /^Examples: \S+\|Commands to get started: up(\|Commands[^|]+){3}\|Node options: --id\|/,
     );
-    expect(sections).toContain('Security options: --insecure');
+    expect(sections).toContain('Security options: --etcd-common-name');
   });
 
   it('is the same as -h in a pipe, where a script may search it for a flag', async () => {
