@@ -37,6 +37,7 @@ import { lookUp } from '../../apply/reads';
 import { asRequest, COLLECTION, COLLECTION_KEY, Request, requestBytes, requestSlot } from '../../apply/requests';
 import { PageFormat, ValueType } from '../../format';
 import { F_SCRATCH, OWN } from '../../layout';
+import { published } from '../../table/version';
 import { recordLookup } from '../../table/hits';
 import { countLookups } from '../../table/key-counts';
 import { RecordHeader } from '../../table/record';
@@ -80,7 +81,7 @@ function typeReadBy(code: u32): u32 {
 
 /** Opens a collection for a read; `head` is 0 for an absent key. Returns null if the executor must answer instead. */
 function openFor(code: u32, head: RecordHeader): Tree | null {
-  const tree = openTree(head);
+  const tree = openTree(head, published());
   if (tree == null || (tree.hasSide && code != RespCmd.ZCARD)) return null;
   const listsAll = code == RespCmd.HGETALL || code == RespCmd.SMEMBERS;
   return listsAll && (tree.height != 0 || tree.size > MAX_LISTED) ? null : tree;

@@ -20,7 +20,7 @@ import * as requests from '../../apply/requests';
 import { asRequest } from '../../apply/requests';
 import { heapFree } from '../heap';
 import { hashKey } from '../../table/hash';
-import { LOOKUP, touchRecords, touchValues } from '../../table/touch';
+import { FIRST_BYTES, LOOKUP, touchRecords, touchValues } from '../../table/touch';
 import { F_LOCAL_REPLY_BYTES, F_LOOKUPS, F_SCRATCH, OWN } from '../../layout';
 import { localReplyBytes, localOutcome } from '../local-reply';
 import { asPackedArg } from '../../apply/packed-arg';
@@ -91,7 +91,7 @@ function touchGroup(from: usize, end: usize): usize {
     request += requests.requestBytes(request);
   }
   touchRecords(firstLookup, lookup);
-  touchValues(firstLookup, lookup);
+  touchValues(firstLookup, lookup, FIRST_BYTES);
   return request;
 }
 
