@@ -48,11 +48,26 @@ function checked(type: Type, json: unknown): object {
 export const fromJson = (type: Type, json: string): Uint8Array =>
   encode(type, type.fromObject(checked(type, JSON.parse(withExactIntegers(json)))));
 
-/** Leaves out the fields that have their default value. Numbers are strings. */
-const withoutDefaults = (name: string, value: unknown): unknown =>
-  value === '0' || value === '' || value === false || (name === 'type' && value === 'PUT') ? undefined : value;
-
-export function toJson(type: Type, message: Pieces): string {
-  const plain = type.toObject(type.decode(Buffer.concat(message)), { longs: String, enums: String, bytes: String });
-  return JSON.stringify(plain, withoutDefaults);
+/** Numbers of 64 bits are strings. The library's own conversion would compute Base64 in JavaScript. */
+function plainValue({ type, resolvedType }: Field, value: unknown): unknown {
+  if (resolvedType instanceof protobuf.Type) return plainMessage(resolvedType, value as Record<string, unknown>);
+  if (resolvedType) return value === 0 ? undefined : resolvedType.valuesById[value as number];
+  if (type === 'bytes') return (value as Buffer).toString('base64');
+  return type.endsWith('int64') ? `${value}` : value;
 }
+
+/** Leaves out the fields that have their default value. */
+function plainMessage(type: Type, message: Record<string, unknown>): object {
+  const plain: Record<string, unknown> = {};
+  for (const field of type.fieldsArray) {
+    if (!Object.hasOwn(message, field.name)) continue;
+    const value = message[field.name];
+    const converted = Array.isArray(value) ? value.map((one) => plainValue(field, one)) : plainValue(field, value);
+    const isZero = field.type.endsWith('int64') && converted === '0';
+    if (converted && !isZero && !(Array.isArray(value) && value.length === 0)) plain[field.name] = converted;
+  }
+  return plain;
+}
+
+export const toJson = (type: Type, message: Pieces): string =>
+  JSON.stringify(plainMessage(type, type.decode(Buffer.concat(message)) as unknown as Record<string, unknown>));
